@@ -187,13 +187,6 @@ class OperationLog(Generic[OperationT]):
             numbers += [op.number for op in self.changes.get(key, ()) if op.kind == "delete"]
         return tuple(numbers)
 
-    def oldest_pending_start(self, *, writes_only: bool = False) -> TimeUs | None:
-        """Return the start time of the oldest pending operation, or None. If `writes_only` is true,
-        ignore reads.
-        """
-        pending = self._pending.values()
-        return next((op.invoked for op in pending if op.is_mutation or not writes_only), None)
-
     def counts_by_outcome(self) -> dict[str, int]:
         """Return the number of operations with each outcome, and the number that are pending."""
         counts = {"ok": 0, "maybe": 0, "failed": 0, "pending": 0}

@@ -40,10 +40,6 @@ class KeyMoves(Struct, frozen=True):
     """Number of replicas that moved to a node that was already a member."""
 
     @property
-    def moved_keys_fraction(self) -> float:
-        return self.keys_moved / self.keys if self.keys else 0.0
-
-    @property
     def moved_replicas_fraction(self) -> float:
         return self.replicas_moved / self.replicas if self.replicas else 0.0
 

@@ -26,10 +26,8 @@ from cluster.analysis.history import (
     OperationKind,
     OperationLog,
     OperationOutcome,
-    RunHistory,
     decode_value,
 )
-from cluster.analysis.masters import MasterSpan
 from cluster.analysis.workload_ledger import WorkloadLedger
 from cluster.config import SECOND, TimeUs
 from cluster.lab.connections import PlayerConnections, PutResult, QuorumReadResult
@@ -133,22 +131,6 @@ class WorkloadHistory(OperationLog[ClientOperation]):
     ) -> None:
         super().end(operation, outcome, at, read_values)
         self.totals.end(operation)
-
-    def to_run_history(
-        self, master_spans: tuple[MasterSpan, ...] = (), *, siblings: bool, until: TimeUs
-    ) -> RunHistory:
-        """Return the history for the consistency checker.
-
-        Pause and audit the workload first, or the checker cannot detect lost writes.
-        """
-        return RunHistory(
-            tuple(self.operations.values()),
-            master_spans,
-            final=dict(self.final),
-            siblings=siblings,
-            complete=self.complete,
-            until=until,
-        )
 
 
 class WorkloadOptions(Struct, frozen=True):

@@ -29,13 +29,6 @@ class Timers:
         self._wake: asyncio.TimerHandle | None = None
         self._wake_at = 0
 
-    @property
-    def heap_size(self) -> int:
-        """The number of entries in the timer heap, including those of timers that were cancelled or
-        replaced.
-        """
-        return len(self._heap)
-
     def set(self, timer: TimerKey, due: TimeUs) -> None:
         self._due[timer] = due
         heappush(self._heap, (due, timer))

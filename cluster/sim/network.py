@@ -87,13 +87,6 @@ class Network:
         if both:
             self._cuts.add((b, a))
 
-    def heal_link(self, a: NodeId, b: NodeId) -> None:
-        """Heal all faults on the links between two hosts."""
-        for link in ((a, b), (b, a)):
-            self._cuts.discard(link)
-            self._slow.pop(link, None)
-            self._lossy.pop(link, None)
-
     def partition(self, *groups: tuple[NodeId, ...]) -> None:
         """Cut every link between different groups. Hosts in no group keep their links."""
         side = {name: index for index, group in enumerate(groups) for name in group}

@@ -440,11 +440,6 @@ def create_trial(options: SimOptions) -> Trial | WholeClusterTrial:
     return Trial(options)
 
 
-def run_trial(options: SimOptions, progress: Progress | None = None) -> TrialResult:
-    """Run one trial with the given options, and return its result."""
-    return create_trial(options).run(progress)
-
-
 class TrialSpec(Struct, frozen=True):
     """The parameters for running one simulation test, such as the random seed and the fault
     schedule.

@@ -219,7 +219,7 @@ def test_move_is_a_replica_on_a_node_that_had_none() -> None:
     made = count_replica_moves(before, after)
     assert (made.keys, made.replicas, made.keys_moved, made.replicas_moved) == (3, 6, 2, 3)
     assert made.avoidable_moves == 0
-    assert made.moved_keys_fraction == 2 / 3
+    assert (made.keys_moved, made.keys) == (2, 3)
 
 
 def test_move_between_existing_members_is_counted_as_unnecessary() -> None:
@@ -228,7 +228,7 @@ def test_move_between_existing_members_is_counted_as_unnecessary() -> None:
 
 
 def test_nothing_moves_without_placement_tables() -> None:
-    assert check_history().moved.moved_keys_fraction == 0.0
+    assert check_history().moved.keys_moved == 0
 
 
 # --- incremental measurement -------------------------------------------------------------

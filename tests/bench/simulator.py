@@ -27,10 +27,10 @@ from cluster.messages import GetRequest, PutRequest
 from cluster.node import SavedState
 from cluster.sim.options import options_from_seed
 from cluster.sim.simulator import EPOCH_US, START, World
-from cluster.sim.trial import run_trial
 from cluster.sim.workers import reduce_gc_frequency
 from cluster.values.members import Claim, MemberState
 from tests.bench.figures import figure
+from tests.sim.trials import run_trial
 
 MESSAGES_PER_S = 40_000
 CLIENT_PERIOD_US = 5_000

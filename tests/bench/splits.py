@@ -33,12 +33,13 @@ from cluster.sim.faults import node_names
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.options import FaultProfile, SimOptions, options_from_seed
-from cluster.sim.trial import create_trial, run_trial
+from cluster.sim.trial import create_trial
 from cluster.sim.workers import reduce_gc_frequency
 from cluster.values.fault_actions import FaultAction
 from tests.bench.dashboard import FPS, SETTLING, tick_ms
 from tests.bench.figures import figure
 from tests.bench.screens.cluster_facts import WARM_UP_US
+from tests.sim.trials import run_trial
 
 SIMULATED_NODES = 50
 SHOWN_NODES = 40

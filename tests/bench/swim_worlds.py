@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from functools import partial
 from math import exp
 from random import Random
 from typing import Final, Literal
@@ -24,6 +25,7 @@ from cluster.messages import Gossip, Packet
 from cluster.node import Node
 from cluster.sim.simulator import START, World
 from cluster.values.members import Address, Claim, MemberState, NodeId
+from tests.sim.host_faults import block_messages, unblock_messages
 
 AWAKE_AGAIN_US: Final = 1_000_000 * SECOND
 """A value of `stall_us` that is never reached. It disables pause detection, which the protocols in
@@ -274,9 +276,13 @@ def accusations(stress: Stress, config: Config, seed: int) -> Accusations:
     world.watchers.append(watch)
     end = world.now + stress.seconds * SECOND
     while world.now < end:
-        _for_each(chosen, world.block_messages if stress.way == "clogged" else world.pause)
+        _for_each(
+            chosen, partial(block_messages, world) if stress.way == "clogged" else world.pause
+        )
         world.run(min(end, world.now + stress.paused_us))
-        _for_each(chosen, world.unblock_messages if stress.way == "clogged" else world.resume)
+        _for_each(
+            chosen, partial(unblock_messages, world) if stress.way == "clogged" else world.resume
+        )
         world.run(world.now + stress.awake_us)
     world.run(world.now + 10 * SECOND)
     return Accusations(**counts)

@@ -3,10 +3,34 @@
 from __future__ import annotations
 
 from cluster.analysis.availability import Outage
+from cluster.analysis.history import RunHistory
 from cluster.analysis.linearizability.check import check_linearizable
+from cluster.analysis.masters import MasterSpan
 from cluster.analysis.measures import compute_run_metrics
+from cluster.config import TimeUs
 from cluster.lab.quiz_load import WorkloadHistory
 from tests.lab.test_workload import Board, new_workload, until
+
+
+def to_run_history(
+    log: WorkloadHistory,
+    master_spans: tuple[MasterSpan, ...] = (),
+    *,
+    siblings: bool,
+    until: TimeUs,
+) -> RunHistory:
+    """Return the history for the consistency checker.
+
+    Pause and audit the workload first, or the checker cannot detect lost writes.
+    """
+    return RunHistory(
+        tuple(log.operations.values()),
+        master_spans,
+        final=dict(log.final),
+        siblings=siblings,
+        complete=log.complete,
+        until=until,
+    )
 
 
 async def test_history_without_losses_reports_none() -> None:
@@ -17,8 +41,10 @@ async def test_history_without_losses_reports_none() -> None:
     await workload.pause()
     await workload.check_lost_writes()
     await workload.stop()
-    evidence = workload.history.to_run_history(
-        siblings=False, until=max(op.ended for op in workload.history.operations.values())
+    evidence = to_run_history(
+        workload.history,
+        siblings=False,
+        until=max(op.ended for op in workload.history.operations.values()),
     )
     found = compute_run_metrics(evidence)
     assert found.acknowledged == workload.acknowledged
@@ -45,7 +71,7 @@ async def test_keys_missing_in_the_audit_are_reported_as_lost() -> None:
     board.values[hidden] = b"junk"
     audit = await workload.check_lost_writes()
     await workload.stop()
-    found = compute_run_metrics(workload.history.to_run_history(siblings=True, until=0))
+    found = compute_run_metrics(to_run_history(workload.history, siblings=True, until=0))
     assert sorted(loss.write.key for loss in found.lost) == sorted(audit.missing) == [lost, hidden]
     assert [(n.key, n.value) for n in found.unexplained] == [(hidden, "junk")]
 
@@ -63,7 +89,7 @@ async def test_rejections_count_as_failed_and_unknown_outcomes_as_maybe() -> Non
     total = workload.history.running.total
     assert (total.ok, total.maybe, total.failed) == (0, workload.maybe, workload.failed)
     assert (
-        compute_run_metrics(workload.history.to_run_history(siblings=True, until=0)).availability
+        compute_run_metrics(to_run_history(workload.history, siblings=True, until=0)).availability
         == 0
     )
 
@@ -101,7 +127,7 @@ def test_evicting_old_operations_causes_no_false_violations() -> None:
     log.end(log.begin_operation("read", "k", 40), "ok", 45, ("a",))
     log.final = {"k": ("a",)}
     assert [op.value for op in log.operations.values()] == ["c", ""]
-    found = compute_run_metrics(log.to_run_history(siblings=False, until=50))
+    found = compute_run_metrics(to_run_history(log, siblings=False, until=50))
     assert (found.lost_count, found.stale_count, found.unexplained_count) == (0, 0, 0)
     assert log.running.total.ok == 4
 
@@ -110,8 +136,8 @@ def test_pending_operation_is_a_maybe_and_counts_toward_the_outage() -> None:
     log = WorkloadHistory(0, operations_max=10)
     first = log.begin_operation("write", "k", 10, b"a")
     assert (first.outcome, first.ended) == ("maybe", 0)
-    assert log.running.current_outage(90, log.oldest_pending_start()) == Outage(10, 90)
+    assert log.running.current_outage(90, first.invoked) == Outage(10, 90)
     log.end(first, "ok", 95)
-    assert log.oldest_pending_start() is None
+    assert not log._pending
     second = log.begin_operation("write", "k", 100, b"b", (b"a", b"from elsewhere"))
     assert second.dependencies == (first.number,)

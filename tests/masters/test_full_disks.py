@@ -23,6 +23,7 @@ from cluster.values.versions import has_value
 from masterless import Simulation
 from tests.masters.register_storm import FOUNDERS, KEYS, Storm
 from tests.masters.three_voters import THREE, ThreeVoters
+from tests.sim.host_faults import block_messages, unblock_messages
 
 
 class SmallDisk(Disk):
@@ -199,10 +200,10 @@ def elect_n2_during_a_copy(cluster: SmallDisks) -> bool:
         match packet.sender, packet.body, steps:
             case "n2", CopyRequest() as request, [] if request.partition == partition:
                 steps.append("delayed")
-                world.block_messages("n1")
+                block_messages(world, "n1")
             case "n2", VoteRequest(pre_vote=False), ["delayed"]:
                 steps.append("released")
-                world.after(0, lambda: world.unblock_messages("n1"))
+                world.after(0, lambda: unblock_messages(world, "n1"))
 
     cluster.put("n1", "c", "new")  # Now every disk reports that it is full.
     cluster.wait(2)

@@ -12,8 +12,8 @@ from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.disk import Disk
 from cluster.sim.options import options_from_seed
 from cluster.sim.simulator import Host, World
-from cluster.sim.trial import run_trial
 from cluster.values.members import Claim, NodeId
+from tests.sim.trials import run_trial
 
 PEERS = ("n1", "n3")
 

@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from cluster.config import DEMO, LAN, MS, SECOND, Config
+from cluster.config import DEMO, LAN, MS, SECOND, Config, MembershipConfig
 from cluster.effects import Send
 from cluster.facts import MemberFlapped
 from cluster.inputs import Booted, DnsChanged, JoinCommand, RequestId, RequestReceived
@@ -26,6 +26,23 @@ from tests.world import START, World
 
 ALIVE, DEAD, REMOVED = MemberState.ALIVE, MemberState.DEAD, MemberState.REMOVED
 SWIM = DEMO.membership
+
+
+def heal_bound_us(config: MembershipConfig, members: int) -> int:
+    """Return the maximum time for all nodes to agree after a network partition heals, in
+    microseconds.
+
+    Every node retries each dead member within the longest reconnection delay plus one interval.
+    If many members are dead, the node instead needs enough intervals to try them all at
+    `reconnect_tries` per interval. One successful attempt reconnects the two sides, and gossip
+    spreads the change. A node that gossip misses needs two push/pull exchanges: one for the
+    suspicion and one for its refutation.
+
+    The bound assumes that the healed network loses no packets.
+    """
+    period_count = -(-members // config.reconnect_tries)
+    retry_us = max(config.reconnect_max_us, period_count * config.reconnect_period_us)
+    return retry_us + config.reconnect_period_us + 2 * config.push_pull_us(members)
 
 
 def tuned(config: Config = DEMO, **changes: Any) -> Config:
@@ -145,15 +162,15 @@ def test_partition_of_several_hours_heals_within_the_configured_bound(
     def one_view() -> bool:
         return all(len(n.members.peers(ALIVE)) == 4 for n in world.live()) and world.agreed()
 
-    world.until(one_view, config.membership.heal_bound_us(5) / SECOND, f"one view, seed {seed}")
+    world.until(one_view, heal_bound_us(config.membership, 5) / SECOND, f"one view, seed {seed}")
 
 
 def test_heal_bound_follows_from_the_maximum_backoff() -> None:
-    assert DEMO.membership.heal_bound_us(5) == (2_800 + 700 + 2 * 2_000) * MS
-    assert LAN.membership.heal_bound_us(5) == (4 + 2 + 2 * 30) * SECOND
+    assert heal_bound_us(DEMO.membership, 5) == (2_800 + 700 + 2 * 2_000) * MS
+    assert heal_bound_us(LAN.membership, 5) == (4 + 2 + 2 * 30) * SECOND
     longer = tuned(reconnect_max_us=10 * SECOND).membership
-    assert longer.heal_bound_us(5) > DEMO.membership.heal_bound_us(5)
-    assert DEMO.membership.heal_bound_us(300) >= 100 * SWIM.reconnect_period_us
+    assert heal_bound_us(longer, 5) > heal_bound_us(DEMO.membership, 5)
+    assert heal_bound_us(DEMO.membership, 300) >= 100 * SWIM.reconnect_period_us
 
 
 # --- flapping members --------------------------------------------------------------------------------

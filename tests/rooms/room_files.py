@@ -1,8 +1,14 @@
-"""Invalid application source files, which a node must reject when it loads them with `--rooms`."""
+"""Loads room files into the test's process, and lists the invalid files that a node must reject."""
 
 from __future__ import annotations
 
+import logging
+from pathlib import Path
 from typing import Final
+
+from cluster.rooms.json_room import CallbackRunner
+from cluster.rooms.quiz import BEHAVIOURS
+from cluster.runtime.rooms.files import load_room_types, read_source
 
 _CLASS: Final = b"import cluster.rooms.json_room as j\nclass A(j.JsonRoom): "
 
@@ -23,3 +29,12 @@ INVALID_ROOM_FILES: Final[list[tuple[bytes | None, str, str]]] = [
 """Each case has the file's content (None if the file is missing), the expected error kind, and a
 value that the message must contain.
 """
+
+
+def load_rooms(path: Path, run_callback: CallbackRunner = lambda method: method()) -> None:
+    """Register every `JsonRoom` class of a file. Its rooms run in this process, not in a worker."""
+
+    def log_line(line: str) -> None:
+        logging.getLogger("masterless").info("rooms: %s", line)
+
+    BEHAVIOURS.update(load_room_types(path, read_source(path), run_callback, log_line))

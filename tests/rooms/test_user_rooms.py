@@ -25,10 +25,10 @@ from cluster.rooms.json_room import (
     merge_json,
 )
 from cluster.rooms.quiz import BEHAVIOURS
-from cluster.runtime.rooms.files import PrintToLogStream, RoomFileError, load_rooms
+from cluster.runtime.rooms.files import RoomFileError
 from cluster.values.rooms import CallbackContext
 from tests.rooms.room_calls import Show, request
-from tests.rooms.room_files import INVALID_ROOM_FILES
+from tests.rooms.room_files import INVALID_ROOM_FILES, load_rooms
 from tests.world import World
 
 pytestmark = pytest.mark.usefixtures("restore_behaviours")
@@ -260,12 +260,6 @@ def test_room_file_with_bom_and_crlf_is_loaded(tmp_path: Path) -> None:
     file.write_bytes(code.encode("utf-8-sig"))
     load_rooms(file)
     assert list(BEHAVIOURS) == ["quiz", "a"]
-
-
-def test_room_output_is_logged_line_by_line(caplog: pytest.LogCaptureFixture) -> None:
-    with caplog.at_level("INFO", "masterless"):
-        print("one", 2, "\nand", end=" three\nfou", file=PrintToLogStream())
-    assert [line.partition(": ")[2] for line in caplog.messages] == ["one 2 ", "and three"]
 
 
 def test_crash_without_a_caller_is_logged(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:

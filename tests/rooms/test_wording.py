@@ -15,11 +15,11 @@ from cluster.rooms.behaviour import CrashError, UnknownMessageError
 from cluster.rooms.json_room import CallbackTimeoutError, JsonBehaviour, JsonRoom, RoomContext
 from cluster.rooms.quiz import BEHAVIOURS, PLAYERS_MAX, QuizBehaviour
 from cluster.rooms.quiz_state import Quiz
-from cluster.runtime.rooms.files import PrintToLogStream, RoomFileError, load_rooms
+from cluster.runtime.rooms.files import RoomFileError
 from cluster.values.members import NodeId
 from cluster.values.rooms import CallbackContext
 from tests.rooms.room_calls import Show
-from tests.rooms.room_files import INVALID_ROOM_FILES
+from tests.rooms.room_files import INVALID_ROOM_FILES, load_rooms
 from tests.runtime.wording import assert_wording, error_text
 from tests.world import World
 
@@ -109,9 +109,7 @@ def refusal_messages() -> Iterator[str]:
     yield show.refused(survivor, "room-7", {"scores": {}}).detail
 
 
-def test_room_messages(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    with caplog.at_level("INFO", "masterless"):
-        print("OUTPUT", file=PrintToLogStream())
-    messages = [*caplog.messages, *json_room_messages(), *quiz_messages(), *refusal_messages()]
+def test_room_messages(tmp_path: Path) -> None:
+    messages = [*json_room_messages(), *quiz_messages(), *refusal_messages()]
     messages = [re.sub(r"\d+(?=\D+test_wording\.py)", "N", message) for message in messages]
     assert_wording(GOLDEN, [*messages, *file_messages(tmp_path)], tmp_path)

@@ -156,7 +156,7 @@ async def test_cancelled_timers_do_not_accumulate(tmp_path: Path) -> None:
         for number in range(10_000):
             timers.set((str(number),), clock.now() + 10**9)
             timers.cancel((str(number),))
-        assert timers.heap_size < 1_000
+        assert len(timers._heap) < 1_000
 
 
 async def test_the_process_is_measured_just_before_each_pulse(tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ from typing import get_args
 
 from cluster.config import SECOND
 from cluster.sim.options import FaultProfile, options_from_seed
-from cluster.sim.trial import run_trial
+from tests.sim.trials import run_trial
 
 ARCHITECTURES = ("masterless", "majority")
 

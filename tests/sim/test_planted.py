@@ -12,8 +12,8 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.sim.options import FaultProfile, options_from_seed
-from cluster.sim.trial import run_trial
 from tests.sim import planted
+from tests.sim.trials import run_trial
 
 LASTING_US = 15 * SECOND
 SEEDS_MAX = 200

@@ -12,12 +12,13 @@ from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.outbox import Outbox
 from cluster.sim.options import options_from_seed
 from cluster.sim.simulator import World
-from cluster.sim.trial import run_trial
 from cluster.store.progress import PartitionTransfer, SourceSelector
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import EMPTY, Record, put
+from tests.sim.host_faults import heal_link
 from tests.sim.test_world import agreed, asked, formed
+from tests.sim.trials import run_trial
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
@@ -165,7 +166,7 @@ def test_response_to_an_earlier_epoch_does_not_match_a_current_request() -> None
         world.ask("n2", GetRequest(key), lambda _answer: None)
     world.kill("n2")
     for owner in owners:
-        world.network.heal_link(N2, NodeId(owner))
+        heal_link(world.network, N2, NodeId(owner))
     world.start("n2", ("n1",))
     world.run(world.now + SECOND)
     answers: dict[bytes, Response | None] = {}

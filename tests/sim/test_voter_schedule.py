@@ -16,9 +16,10 @@ from cluster.membership.founders import FoundingVoters
 from cluster.messages import Refusal
 from cluster.sim.options import options_from_seed
 from cluster.sim.schedules import generate_faults
-from cluster.sim.trial import TrialResult, run_trial
+from cluster.sim.trial import TrialResult
 from cluster.sim.voter_schedule import SCENARIOS
 from cluster.store.operations import Operation
+from tests.sim.trials import run_trial
 
 LASTING_US = 8 * SECOND
 TRIES_MAX = 10

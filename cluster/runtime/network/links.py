@@ -202,10 +202,6 @@ class PeerLinks:
     def streams(self) -> list[FramedStream]:
         return list(self._peer_by_stream)
 
-    @property
-    def stream_count(self) -> int:
-        return len(self._peer_by_stream)
-
     def new_incoming_stream(self) -> FramedStream:
         """Create the protocol object for an incoming connection."""
         response = wrong_port_response(self.http_address if self._keyring is None else "")

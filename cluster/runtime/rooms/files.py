@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import logging
 import signal
 import sys
 from collections.abc import Callable
-from contextlib import redirect_stdout
 from importlib.util import module_from_spec, spec_from_file_location
-from io import TextIOBase
 from pathlib import Path
 from traceback import extract_tb
 from typing import Any, Final, Literal
@@ -25,9 +22,6 @@ from cluster.rooms.json_room import (
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.text_files import NotUtf8Error, decode_text
 
-_LOG: Final = logging.getLogger(
-    "masterless"
-)  # The worker starts faster without `configure_logging`.
 SOURCE_BYTES_MAX: Final = 16 * 1_048_576
 
 RoomFileErrorKind = Literal[
@@ -38,19 +32,6 @@ RoomFileErrorKind = Literal[
 
 class RoomFileError(ClassifiedError[RoomFileErrorKind]):
     """The rooms file cannot be loaded. The message gives the reason."""
-
-
-class PrintToLogStream(TextIOBase):
-    """A text stream that writes each line to the node's log."""
-
-    def __init__(self) -> None:
-        self._line = ""
-
-    def write(self, text: str, /) -> int:
-        *lines, self._line = (self._line + text).split("\n")
-        for line in lines:
-            _LOG.info("rooms: %s", line)
-        return len(text)
 
 
 TOO_LONG_S: Final = 0.5
@@ -76,18 +57,6 @@ class CallbackTimeLimit:
         finally:
             self._running = False
             signal.setitimer(signal.ITIMER_REAL, 0)
-
-
-def load_rooms(path: Path, run_callback: CallbackRunner = lambda method: method()) -> None:
-    """Load and register every `JsonRoom` class in a file. The rooms then run in the current process
-    instead of a worker process.
-    """
-    log = PrintToLogStream()
-    with redirect_stdout(log):
-        kinds = load_room_types(
-            path, read_source(path), run_callback, lambda line: log.write(f"{line}\n")
-        )
-    BEHAVIOURS.update(kinds)
 
 
 def read_source(path: Path) -> bytes:

@@ -125,3 +125,8 @@ async def exchanges(
 async def raw(address: Address) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     host, _, port = address.rpartition(":")
     return await asyncio.open_connection(host, int(port))
+
+
+def stream_count(links: PeerLinks) -> int:
+    """Return the number of open connections to peers."""
+    return len(links._peer_by_stream)

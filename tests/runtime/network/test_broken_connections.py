@@ -33,7 +33,7 @@ from tests.runtime.broken_connections import (
     escaped_exceptions,
     turns,
 )
-from tests.runtime.network.linked_nodes import Exchange, exchanges, ping
+from tests.runtime.network.linked_nodes import Exchange, exchanges, ping, stream_count
 from tests.runtime.soon import soon
 
 STEPS_MAX = 10_000
@@ -164,7 +164,7 @@ def test_client_and_node_survive_a_break_at_every_step_of_a_call(
                 steps = 0
                 while not await attempt(node, steps, chunk_bytes, how):
                     steps += 1
-            await soon(lambda: node.links.stream_count == 0, "the end of every connection")
+            await soon(lambda: stream_count(node.links) == 0, "the end of every connection")
 
     assert escaped_exceptions(loop, scenario) == []
 
@@ -210,7 +210,7 @@ def test_dialled_program_that_sends_first_leaves_no_connection_behind(loop: str)
                 with accepted[0] as connection:
                     connection.send(frame)
                     await turns(10)
-                await soon(lambda: node.lost and not node.links.stream_count, "the lost link")
+                await soon(lambda: node.lost and not stream_count(node.links), "the lost link")
 
     assert escaped_exceptions(loop, scenario) == []
 

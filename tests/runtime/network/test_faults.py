@@ -10,7 +10,7 @@ import pytest
 
 from cluster.runtime.network.faults import Direction, FaultError, TransportFault, TransportFaults
 from cluster.values.members import Address, NodeId
-from tests.runtime.network.linked_nodes import exchanges
+from tests.runtime.network.linked_nodes import exchanges, stream_count
 from tests.runtime.soon import soon
 
 N2, N3 = NodeId("n2"), NodeId("n3")
@@ -22,7 +22,7 @@ async def test_cut_drops_all_traffic_and_closes_no_connection() -> None:
         a.send(b, 1)
         b.send(a, 1)
         await soon(lambda: a.numbers == b.numbers == [1])
-        streams = a.links.stream_count
+        streams = stream_count(a.links)
         a.faults.apply(TransportFault("cut", (N2,)))
         a.send(b, 2)
         a.send_datagram(b, 2)
@@ -31,7 +31,7 @@ async def test_cut_drops_all_traffic_and_closes_no_connection() -> None:
         await soon(lambda: len(a.rejections) >= 4)  # Keep-alive responses are dropped too.
         assert {reason for reason, _ in a.rejections} == {"cut"}
         assert a.numbers == b.numbers == [1]
-        assert a.links.stream_count == streams
+        assert stream_count(a.links) == streams
         a.faults.apply(TransportFault("heal", (N2,)))
         a.send(b, 3)
         b.send_datagram(a, 3)
@@ -68,7 +68,7 @@ async def test_disconnect_is_not_noticed_through_a_cut() -> None:
         await soon(lambda: b.numbers == [1])
         a.faults.apply(TransportFault("cut", (N2,)))
         await b.close()
-        await soon(lambda: a.links.stream_count == 0)
+        await soon(lambda: stream_count(a.links) == 0)
         assert a.lost == []
 
 

@@ -29,7 +29,7 @@ from cluster.wire import LENGTH_BYTES, encode_frame
 from tests.loopback import TcpServer, never_respond
 from tests.runtime.broken_connections import turns
 from tests.runtime.failures import raises_kind
-from tests.runtime.network.linked_nodes import Exchange, exchanges, ping, raw
+from tests.runtime.network.linked_nodes import Exchange, exchanges, ping, raw, stream_count
 from tests.runtime.soon import soon
 
 
@@ -41,7 +41,7 @@ async def test_first_send_connects_and_the_reply_uses_the_same_link() -> None:
         assert {source for _, source in b.packets} == {a.address}
         b.send(a, 3)
         await soon(lambda: a.packets == [(3, b.address)])
-        assert a.links.stream_count == b.links.stream_count == 1
+        assert stream_count(a.links) == stream_count(b.links) == 1
 
 
 async def test_sends_in_one_loop_iteration_share_one_write(
@@ -202,7 +202,7 @@ async def test_simultaneous_connections_leave_one_link(
         a.send(b, 1)
         b.send(a, 2)
         await soon(lambda: b.numbers == [1] and a.numbers == [2])
-        await soon(lambda: a.links.stream_count == 1 and b.links.stream_count == 1)
+        await soon(lambda: stream_count(a.links) == 1 and stream_count(b.links) == 1)
         a.send(b, 3)
         b.send(a, 4)
         await soon(lambda: b.numbers == [1, 3] and a.numbers == [2, 4])
@@ -294,7 +294,7 @@ async def test_peer_dialled_at_a_different_address_has_one_link() -> None:
         await soon(lambda: a.packets == [(2, known)])
         a.links.send(b.name, known, ping(a.name, 3))
         await soon(lambda: b.numbers == [1, 3])
-        assert a.links.stream_count == b.links.stream_count == 1
+        assert stream_count(a.links) == stream_count(b.links) == 1
         assert a.lost == []
 
 
@@ -364,7 +364,7 @@ class SilentPeer:
 async def test_unresponsive_link_is_closed_and_reconnected() -> None:
     async with SilentPeer(answers=True) as peer, exchanges("n1") as (a,):
         a.links.send(NodeId("n9"), peer.address, ping(a.name, 1))
-        await soon(lambda: peer.links == 1 and a.links.stream_count == 1)
+        await soon(lambda: peer.links == 1 and stream_count(a.links) == 1)
         await asyncio.sleep(0.05)
         a.links.send(NodeId("n9"), peer.address, ping(a.name, 2))
         await soon(lambda: peer.links == 2)

@@ -72,7 +72,7 @@ def test_full_log_evicts_the_earliest_completed_operation_and_is_incomplete() ->
     assert not log.complete
     assert list(log.operations.values()) == log.changes["r1"] == [first, open_]
     assert log.find_write("r1", second.value) is None
-    assert log.oldest_pending_start() == 3
+    assert [each.invoked for each in log._pending.values()] == [3]
 
 
 def test_logged_operation_converts_to_a_plain_client_operation() -> None:

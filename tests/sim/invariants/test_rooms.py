@@ -13,8 +13,8 @@ from cluster.rooms.router import RoomRouter
 from cluster.rooms.runner import RoomRunner
 from cluster.rooms.service import RoomService
 from cluster.sim.options import FaultProfile, options_from_seed
-from cluster.sim.trial import run_trial
 from cluster.values.rooms import Token
+from tests.sim.trials import run_trial
 
 ROOMS = 12
 SEEDS = range(1, 9)

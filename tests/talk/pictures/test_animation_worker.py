@@ -32,8 +32,8 @@ async def test_cancelled_animation_leaves_no_process(
         wanted.cancel()
         with suppress(asyncio.CancelledError):
             await wanted
-    assert started[0].exit_code is not None, "the worker was killed and reaped"
-    assert started[0].exit_code < 0
+    assert started[0]._process.returncode is not None, "the worker was killed and reaped"
+    assert started[0]._process.returncode < 0
 
 
 @pytest.mark.slow

@@ -216,7 +216,7 @@ def _snapshot_of(host: Host, now: int) -> Fact:
     """Return a node's snapshot without giving the node an input."""
     outbox, local = host.node._out, host.clock.to_local_us(now)
     state, hlc = host.node._report.snapshot(), max(outbox._hlc, local)
-    fact = Fact(host.name, outbox.epoch, outbox.last_fact_seq, local, hlc, state)
+    fact = Fact(host.name, outbox.epoch, outbox._seq, local, hlc, state)
     return to_local_time([fact], local - now)[0]
 
 
