@@ -62,10 +62,6 @@ class AudiencePage:
         audience = "anyone on this machine" if local else "ANYONE WHO CAN REACH THIS MACHINE"
         return f"{audience} can watch at {self.address}"
 
-    @property
-    def has_viewers(self) -> bool:
-        return bool(self._viewers)
-
     async def start(self) -> None:
         """Start the server process and wait until it's listening. Raise `ServeError` on failure."""
         await self._server.start()

@@ -139,7 +139,7 @@ def run_dashboard(recording: Path, minutes: int, report: Path) -> None:
             line = {
                 "minute": self.elapsed_s // 60,
                 "resident_mb": resident_mb(os.getpid()),
-                "history_mb": round(buffer.bytes_held / 1e6, 1),
+                "history_mb": round(buffer._bytes / 1e6, 1),
                 "history_minutes": round((buffer.end_us - buffer.begin_us) / 60e6, 1),
                 "facts": buffer.count,
                 "frames": self.frames,

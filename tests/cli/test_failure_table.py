@@ -16,6 +16,7 @@ from cluster.values.certificates import ObservedCertificate
 from cluster.values.members import MemberState
 from cluster.values.request_failures import FailureKind, RequestFailure
 from tests.cli.failing_members import MEMBERS, cluster_with, node_that_stops_accepting
+from tests.tui.sources.polling import wait_for_facts
 from tui.cli import cluster_queries, http_requests
 from tui.cli.commands.flow import _fetch_pipelines
 from tui.cli.errors import CommandError
@@ -54,7 +55,7 @@ async def watch_until(
 ) -> ClusterView:
     async with asyncio.timeout(30):
         while not is_done(view):
-            await source.wait_for_facts(1)
+            await wait_for_facts(source, 1)
             view = fold(view, source.drain())
     return view
 

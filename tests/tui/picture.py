@@ -9,8 +9,12 @@ import os
 from difflib import unified_diff
 from pathlib import Path
 
-from tui.draw.frame import Frame, style_by_id
-from tui.draw.themes import is_known_colour_role
+from tui.draw.frame import Frame, HitTarget, style_by_id
+from tui.draw.themes import PALETTES, SYNTAX, _colours_by_role, _syntax_colour
+from tui.footer import footer_actions
+from tui.names import ScreenName
+from tui.scene import Scene
+from tui.screens.chrome.footer import _GAP, _place_actions
 from tui.screens.chrome.layout import body_box
 
 GOLDEN = Path(__file__).parent / "golden"
@@ -63,3 +67,23 @@ def assert_known_roles(frame: Frame) -> None:
         is_known_colour_role(ink.fg) and (not ink.bg or is_known_colour_role(ink.bg))
         for ink in used
     )
+
+
+def is_known_colour_role(role: str) -> bool:
+    """Return whether the themes define a colour for a role name, such as "warn"."""
+    if role.startswith(SYNTAX):
+        return _syntax_colour(role, "truecolor", "dark") is not None
+    return all(role in _colours_by_role("truecolor", palette) for palette in PALETTES)
+
+
+def target_at(frame: Frame, x: int, y: int) -> HitTarget | None:
+    """Return the target of a click on a cell, or None."""
+    hit = frame.click_region_at(x, y)
+    return hit.target if hit is not None else None
+
+
+def footer_text(scene: Scene, screen: ScreenName, width: int) -> str:
+    """Return the keyboard shortcuts that fit in a footer, after its left margin."""
+    entries = _place_actions(footer_actions(scene, screen), width, scene.glyphs)
+    texts = ["".join(text for text, _, _ in entry.parts) for entry in entries]
+    return " " + (" " * _GAP).join(texts) if texts else ""

@@ -71,11 +71,6 @@ class LiveBuffer(FactTimeline):
         self._encoded = b""
         self._chunker = FactChunker(self, WAIT_US, VIEW_FACTS)
 
-    @property
-    def bytes_held(self) -> int:
-        """Total size of the compressed facts and views, in bytes."""
-        return self._bytes
-
     def add(self, facts: Sequence[Fact], view: ClusterView, received_at: int) -> None:
         """Append a batch of facts that arrived at time `received_at`. `view` is the state after the
         batch.

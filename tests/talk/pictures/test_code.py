@@ -10,8 +10,9 @@ from pygments.token import STANDARD_TYPES
 from talk.pictures.code import PLAIN, highlight_syntax
 from tests.tui.draw.colour_vision import contrast
 from tests.tui.draw.test_colours import COLOURED, FIXED, TEXT_MIN, shown
+from tests.tui.picture import is_known_colour_role
 from tui.draw.frame import CellStyle
-from tui.draw.themes import SYNTAX, ColourDepth, Palette, Theme, is_known_colour_role
+from tui.draw.themes import SYNTAX, ColourDepth, Palette, Theme
 
 ROOT = Path(__file__).parents[3]
 FILES = {

@@ -16,7 +16,7 @@ from tui.web.options import ServeError
 
 async def watched(page_server: AudiencePage, *, by_anybody: bool) -> None:
     async with asyncio.timeout(WITHIN_S):
-        while page_server.has_viewers != by_anybody:  # noqa: ASYNC110
+        while bool(page_server._viewers) != by_anybody:  # noqa: ASYNC110
             await asyncio.sleep(0.01)
 
 
@@ -47,12 +47,12 @@ async def test_all_viewers_see_the_current_frame() -> None:
 @pytest.mark.slow
 async def test_updates_pause_without_viewers_and_resume_on_reconnect() -> None:
     async with shown() as (page_server, easel), ClientSession() as session:
-        assert not page_server.has_viewers
+        assert not page_server._viewers
         for text in ("first", "second"):
             async with looking(session, local(page_server)) as page:
                 easel.paint(text)
                 await page.until(text)
-                assert page_server.has_viewers
+                assert page_server._viewers
             await watched(page_server, by_anybody=False)
 
 

@@ -9,6 +9,7 @@ from textual.pilot import Pilot
 
 from tests.sim.stepping.support import play, stepping
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster, shown
+from tests.tui.picture import target_at
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.menu.controls import ALL_GROUPS
@@ -133,7 +134,7 @@ def test_each_waiting_arrow_selects_its_message(scenes: tuple[Scene, Scene]) -> 
     frame = paint_screen("flow", scenes[1], 120, 36)
     rows = enumerate(frame.lines())
     heads = [(row.index("●"), y) for y, row in rows if "─●" in row or "●─" in row]
-    assert [frame.target_at(*head) for head in heads] == ["choice:0", "choice:1"]
+    assert [target_at(frame, *head) for head in heads] == ["choice:0", "choice:1"]
 
 
 def test_the_menu_names_the_message_that_it_would_drop(scenes: tuple[Scene, Scene]) -> None:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.tui.picture import target_at
 from tui.draw.frame import Button, Frame
 from tui.draw.panel import Box, paint_panel
 
@@ -45,7 +46,7 @@ def test_corners_survive_at_every_width():
 
 def test_title_opens_its_tab_and_content_has_a_margin():
     frame, content = draw(46)
-    assert frame.target_at(5, 0) == Button("ring")
+    assert target_at(frame, 5, 0) == Button("ring")
     assert content == Box(2, 1, 42, 1)
 
 

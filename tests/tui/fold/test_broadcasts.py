@@ -16,9 +16,14 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import OperationRates, TopicCounts
 from tests.tui.story import START
 from tui.fold.fold import fold
-from tui.view.model import BROADCASTS_MAX, TOPICS_SEEN_MAX, ClusterView
+from tui.view.model import BROADCASTS_MAX, TOPICS_SEEN_MAX, Broadcast, ClusterView
 
 N1, N2, N3, N4 = map(NodeId, ("n1", "n2", "n3", "n4"))
+
+
+def network_message_count(broadcast: Broadcast) -> int:
+    """Return the number of messages that are known to have crossed the network for a broadcast."""
+    return sum(broadcast.direct_messages.values()) + len(broadcast.legs)
 
 
 class FactBuilder:
@@ -69,7 +74,7 @@ def test_broadcast_path_lists_links_in_hop_order() -> None:
         (N2, N3, 2, False),
         (N2, N4, 2, True),
     ]
-    assert (found.network_message_count, found.delivery_count) == (3, 240)
+    assert (network_message_count(found), found.delivery_count) == (3, 240)
 
 
 def test_per_subscriber_broadcast_counts_its_network_messages() -> None:
@@ -77,7 +82,7 @@ def test_per_subscriber_broadcast_counts_its_network_messages() -> None:
     builder.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))
     builder.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60}), at=5)
     view = builder.view()
-    assert [(b.network_message_count, b.delivery_count) for b in view.broadcasts["show"]] == [
+    assert [(network_message_count(b), b.delivery_count) for b in view.broadcasts["show"]] == [
         (180, 240),
         (60, 120),
     ]

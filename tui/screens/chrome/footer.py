@@ -62,16 +62,6 @@ def _replace_arrow_glyphs(key_label: str, glyphs: GlyphSet) -> str:
     return key_label
 
 
-def build_footer_parts(scene: Scene, screen: ScreenName, width: int) -> list[FooterPart]:
-    """Return the footer text, which lists as many keyboard shortcuts as fit. `width` includes a
-    margin on each side.
-    """
-    parts: list[FooterPart] = []
-    for entry in _place_actions(footer_actions(scene, screen), width, scene.glyphs):
-        parts += [(" " * (_GAP if parts else 1), "", None), *entry.parts]
-    return parts
-
-
 def _place_actions(
     actions: Sequence[FooterAction], width: int, glyphs: GlyphSet
 ) -> list[_PlacedAction]:

@@ -149,11 +149,6 @@ class MemberViews(Struct, frozen=True):
         return largest if united else min(agreeing, largest)
 
     @property
-    def disputed_since(self) -> TimeUs:
-        """Start time of the oldest unresolved disagreement, or 0 if there is none."""
-        return min((s.since for s in self.subjects.values() if s.since), default=0)
-
-    @property
     def stale_opinion_counts(self) -> dict[NodeId, int]:
         """For each live observer, the number of nodes about which its opinion is out of date.
 

@@ -330,7 +330,6 @@ def _parse_cookie(text: str, source: str) -> str:
 
 # --- the handshake: distribution protocol, version 6 -----------------------------------------------
 
-PUBLISHED: Final = 0x1
 HANDSHAKE_23: Final = 0x100_0000
 FLAGS: Final = (
     0x4  # extended references

@@ -9,7 +9,7 @@ from hashlib import md5
 from struct import pack, unpack_from
 from typing import Final
 
-from masterless_addons.systems.erlang.dist.handshake import FLAGS, PUBLISHED
+from masterless_addons.systems.erlang.dist.handshake import FLAGS
 from masterless_addons.systems.erlang.dist.terms import (
     Atom,
     ErlangRef,
@@ -19,6 +19,9 @@ from masterless_addons.systems.erlang.dist.terms import (
     encode_term,
 )
 from tests.loopback import TcpServer
+
+PUBLISHED = 0x1
+"""The distribution flag of a node that is not hidden."""
 
 HOST: Final = "127.0.0.1"
 COOKIE: Final = "crumbs"

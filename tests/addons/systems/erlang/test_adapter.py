@@ -17,7 +17,6 @@ from masterless_addons.systems.erlang.client import CallOptions, ErlangNode
 from masterless_addons.systems.erlang.dist import connection as erlang_link
 from masterless_addons.systems.erlang.dist import handshake as erlang_handshake
 from masterless_addons.systems.erlang.dist.handshake import (
-    PUBLISHED,
     CallerIdentity,
     NodeExitedError,
     NodeHungError,
@@ -35,7 +34,7 @@ from masterless_addons.systems.erlang.rpc.calls import (
 )
 from tests.addons.systems.erlang.dist.test_terms import ZOO
 from tests.addons.systems.erlang.failures import FAULTS, TLS_ALERT, poll_with_fault
-from tests.addons.systems.erlang.fake import COOKIE, REFUSED, Call, Fake, plain
+from tests.addons.systems.erlang.fake import COOKIE, PUBLISHED, REFUSED, Call, Fake, plain
 from tests.addons.systems.erlang.polling import MYSELF, NAME, OTHER, kinds, until, watched
 from tests.loopback import TcpServer
 from tui.engines.mesh import ConnectedNodes

@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts import WatchSampled
-from tests.tui.picture import assert_golden_chrome, assert_known_roles
+from tests.tui.picture import assert_golden_chrome, assert_known_roles, target_at
 from tests.tui.status.scenarios import SCENARIOS
 from tests.tui.story import DEAD, QUIET, SECOND, SUSPECTED, view_at
 from tui.draw.frame import Button, Frame, TimeRange, style_by_id
@@ -73,7 +73,7 @@ def test_clicks_reach_every_tab_and_the_open_one_is_named(width: int, height: in
         screen = pending.pop()
         frame = chrome((width, height), screen)
         assert SCREEN_TITLES[screen] in frame.lines()[0]
-        targets = {frame.target_at(x, 0) for x in range(width)}
+        targets = {target_at(frame, x, 0) for x in range(width)}
         opened = {name for name in TAB_DIGITS if Button(name) in targets} - reached
         reached |= opened
         pending += opened
@@ -129,7 +129,7 @@ def test_marks_are_labelled_and_a_notice_leaves_the_timeline_alone() -> None:
     frame = chrome((120, 36), line=line)
     row = frame.lines()[-2]
     assert all(part in row for part in ("✕ first ", " last ◆"))
-    assert frame.target_at(row.index("first"), 34) == TimeRange(killed, killed)
+    assert target_at(frame, row.index("first"), 34) == TimeRange(killed, killed)
     noticed = chrome((120, 36), line=line, notice="A notice").lines()
     assert noticed[-2] == row
     assert "A notice" in noticed[-1]
@@ -181,7 +181,7 @@ def test_labels_never_displace_the_fifth_tab_at_80_columns(
     row = frame.lines()[0]
     assert f"5 {SCREEN_TITLES['recovery']}" in row
     assert label in row
-    assert frame.target_at(row.index("…"), 0) == Button("events")
+    assert target_at(frame, row.index("…"), 0) == Button("events")
 
 
 @pytest.mark.wording

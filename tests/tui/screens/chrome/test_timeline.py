@@ -8,12 +8,16 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts import MessageReceived, MessageSent, WatchSampled
-from tests.tui.picture import assert_golden_body, assert_golden_chrome, assert_known_roles
+from tests.tui.picture import (
+    assert_golden_body,
+    assert_golden_chrome,
+    assert_known_roles,
+    footer_text,
+)
 from tests.tui.story import BACK, SECOND, START, Teller, names, opening, story
 from tui.fold.fold import fold
 from tui.recording.playback import PlaybackCommand, PlaybackController
 from tui.scene import Scene
-from tui.screens.chrome.footer import build_footer_parts
 from tui.screens.members.screen import paint as paint_matrix
 from tui.screens.overview.screen import paint as paint_home
 from tui.screens.ring.screen import paint as paint_ring
@@ -145,7 +149,7 @@ def test_simulation_is_never_labelled_live_and_can_pause_unless_rewinding(width:
     for world in WORLDS.values():
         scene = simulated(world)
         assert not any("LIVE" in line for line in paint_home(scene, width, 24).lines())
-        text = "".join(part[0] for part in build_footer_parts(scene, "home", width))
+        text = footer_text(scene, "home", width)
         offered = "space run" if world.paused else "space freeze"
         assert (offered in text) == (world.rewind_progress < 0), (
             "while it goes back nobody turns it"

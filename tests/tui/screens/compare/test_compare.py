@@ -23,7 +23,7 @@ from cluster.experiments.compare.results import (
     ScheduleEvent,
 )
 from cluster.values.members import NodeId
-from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.picture import assert_golden_body, assert_known_roles, footer_text
 from tests.tui.story import QUIET, scene_at
 from tui.dashboard import compare_player
 from tui.dashboard.compare_player import (
@@ -36,7 +36,6 @@ from tui.dashboard.compare_player import (
 )
 from tui.glyphs import ascii_only
 from tui.scene import CompareState, Scene
-from tui.screens.chrome.footer import build_footer_parts
 from tui.screens.chrome.layout import body_box
 from tui.screens.compare.conclusion import conclusion_of
 from tui.screens.compare.screen import paint, render_comparison, result_cells
@@ -256,10 +255,10 @@ def test_results_are_kept_while_another_schedule_runs() -> None:
 
 def test_faults_are_not_offered_where_no_node_can_be_chosen() -> None:
     scene = scene_of(WHOLE)
-    output = "".join(text for text, _, _ in build_footer_parts(scene, "compare", 120))
+    output = footer_text(scene, "compare", 120)
     assert "kill" not in output
     assert "enter run" in output
-    assert "enter run" not in "".join(text for text, _, _ in build_footer_parts(scene, "home", 120))
+    assert "enter run" not in footer_text(scene, "home", 120)
 
 
 @pytest.mark.slow

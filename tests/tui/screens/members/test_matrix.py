@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.values.members import NodeId
-from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.picture import assert_golden_body, assert_known_roles, target_at
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import (
     BACK,
@@ -161,7 +161,7 @@ def test_gossip_tree_indents_each_node_under_its_source() -> None:
 def test_selected_row_is_marked_and_rows_are_clickable() -> None:
     frame = paint(scene_at(QUIET, selected=NodeId("n2")), 80, 24)
     rows = [y for y, line in enumerate(frame.lines()) if "▸n2" in line]
-    assert [frame.target_at(10, y) for y in rows] == ["n2", "n2"]  # The matrix and the table
+    assert [target_at(frame, 10, y) for y in rows] == ["n2", "n2"]  # The matrix and the table
 
 
 def test_every_symbol_has_an_ascii_form() -> None:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.facts import Fact, MemberChanged, MessageReceived, MessageSent, OperationFinished
 from cluster.values.members import NodeId
-from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.picture import assert_golden_body, assert_known_roles, target_at
 from tests.tui.story import (
     BACK,
     DEAD,
@@ -200,7 +200,7 @@ def test_a_steady_story_is_not_cut() -> None:
 def test_clicking_a_lane_selects_its_node() -> None:
     frame = paint(put(0), 120, 36)
     rows = [y for y, line in enumerate(frame.lines()) if line.startswith("│ n1 ") and y > 2]
-    assert frame.target_at(2, rows[0]) == NodeId("n1")
+    assert target_at(frame, 2, rows[0]) == NodeId("n1")
 
 
 def test_untraced_gossip_is_drawn_from_its_source() -> None:

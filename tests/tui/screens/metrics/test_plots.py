@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from cluster.facts import Fact
 from cluster.messages import KINDS
 from cluster.values.snapshot import bucket_midpoint_us, duration_bucket_index
-from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.picture import assert_golden_body, assert_known_roles, target_at
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import (
     BACK,
@@ -342,7 +342,7 @@ def test_keys_and_clicks_select_and_deselect_a_plot() -> None:
 
 def test_every_plot_is_a_click_target() -> None:
     frame = paint(scene_at(DEAD), 120, 36)
-    targets = dict.fromkeys(frame.target_at(60, y) for y in range(2, 34))
+    targets = dict.fromkeys(target_at(frame, 60, y) for y in range(2, 34))
     assert list(targets) == [PLOT_TARGET_PREFIX + name for name in PLOTS]
 
 

@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts import WatchSampled
+from tests.tui.picture import target_at
 from tests.tui.status.mastered import two_masters
 from tests.tui.story import (
     DEAD,
@@ -90,7 +91,7 @@ def test_selected_row_is_marked_without_colour():
 
 def test_click_selects_the_node_and_its_figures_lead_to_their_tabs():
     frame = draw(scene_at(QUIET))
-    assert [frame.target_at(10, y) for y in range(2, 7)] == ["n1", "n2", "n3", "n4", "n5"]
+    assert [target_at(frame, 10, y) for y in range(2, 7)] == ["n1", "n2", "n3", "n4", "n5"]
     assert {ScreenLink("matrix", "n1"), ScreenLink("ring", "n1")} <= {
         hit.target for hit in frame.hits
     }

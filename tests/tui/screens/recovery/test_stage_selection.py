@@ -9,6 +9,7 @@ from cluster.config import MS, SECOND
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import parse_fault
+from tests.tui.picture import target_at
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import DEAD, RECOVERED, SUSPECTED, scene_at
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
@@ -91,7 +92,7 @@ def test_a_click_selects_a_stage_and_a_second_click_clears_it(size: tuple[int, i
     scene = scene_at(SUSPECTED)
     frame = paint(scene, *size)
     y = max(y for y, line in enumerate(frame.lines()) if "✓ Silent" in line)
-    target = frame.target_at(frame.lines()[y].index("Silent"), y)
+    target = target_at(frame, frame.lines()[y].index("Silent"), y)
     assert isinstance(target, str)
     selection = apply_click(ON_TAB, target, scene.view)
     assert drawn(scene, selection) == "silent"

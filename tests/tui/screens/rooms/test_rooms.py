@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from cluster.facts import Fact
 from cluster.values.members import NodeId
 from tests.tui.narrator import MS, N4, START
-from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.picture import assert_golden_body, assert_known_roles, target_at
 from tests.tui.rooms_story import (
     CALM,
     EMPTYING,
@@ -261,13 +261,13 @@ def test_click_toggles_the_selection_of_a_room() -> None:
     frame = paint(scene("calm"), 120, 36)
     lines = frame.lines()
     y = next(y for y, line in enumerate(lines) if "room-12" in line)
-    target = frame.target_at(lines[y].index("room-12"), y)
+    target = target_at(frame, lines[y].index("room-12"), y)
     assert isinstance(target, str)
     assert target == ROOM + "room-12"
     selection = apply_click(Selection(screen="rooms"), target, view)
     assert selection.room == "room-12"
     assert apply_click(selection, target, view).room == ""
-    assert frame.target_at(3, y) in view.nodes
+    assert target_at(frame, 3, y) in view.nodes
 
 
 def test_escape_clears_the_room_then_the_node_then_leaves_the_screen() -> None:

@@ -13,6 +13,7 @@ from cluster.config import SECOND
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from masterless_addons.systems.etcd.adapter import EtcdAdapter
+from tests.tui.picture import target_at
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import DEAD as DEAD_AT
 from tests.tui.story import scene_at
@@ -85,9 +86,9 @@ def test_second_row_of_the_banner_moves_the_click_targets() -> None:
     frame = paint_screen("home", Scene(with_dead_member(long), NOW), 80, 24)
     lines = frame.lines()
     assert len(lines) == 24
-    assert frame.target_at(lines[2].index(E2), 2) == ScreenLink("node", node=E2)
+    assert target_at(frame, lines[2].index(E2), 2) == ScreenLink("node", node=E2)
     y = next(y for y, line in enumerate(lines) if y > 2 and f"{E1} " in line and "dead" in line)
-    assert frame.target_at(lines[y].rindex(f"{E1} "), y) == E1
+    assert target_at(frame, lines[y].rindex(f"{E1} "), y) == E1
 
 
 def test_recovery_grows_for_a_long_step() -> None:

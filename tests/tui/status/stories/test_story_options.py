@@ -12,14 +12,13 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.values.members import NodeId
-from tests.tui.picture import assert_known_roles
+from tests.tui.picture import assert_known_roles, footer_text
 from tests.tui.traced import death, looked, missed, put, text, view
 from tui.dashboard.selection import Selection, apply_shortcut
 from tui.draw.axis import TimeAxisWithBreaks
 from tui.keys import SCREENS
 from tui.names import Action
 from tui.scene import Scene
-from tui.screens.chrome.footer import build_footer_parts
 from tui.screens.messages.screen import paint
 from tui.screens.messages.true_scale import is_message_drawable, lay_out_trace, step_time_us
 from tui.status.stories.story import TraceFilter, build_trace, concurrent_gossip, trace_roots
@@ -170,8 +169,6 @@ def test_footer_keeps_help_and_quit_in_a_simulation() -> None:
         for width in (80, 100, 116, 120):
             for frozen in (False, True):
                 scene = replace(death(), simulated=world, frozen=frozen)
-                screen_text = "".join(
-                    part for part, _, _ in build_footer_parts(scene, screen, width)
-                )
+                screen_text = footer_text(scene, screen, width)
                 assert len(screen_text) <= width
                 assert re.search(r"\? \w+  q \w+$", screen_text), (screen, width, screen_text)
