@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import logging
 import signal
 import sys
 from collections.abc import Callable
-from contextlib import redirect_stdout
-from importlib.util import decode_source, module_from_spec, spec_from_file_location
-from io import TextIOBase
+from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 from traceback import extract_tb
 from typing import Any, Final, Literal
@@ -23,10 +20,8 @@ from cluster.rooms.json_room import (
     error_message,
 )
 from cluster.rooms.quiz import BEHAVIOURS
+from cluster.text_files import NotUtf8Error, decode_text
 
-_LOG: Final = logging.getLogger(
-    "masterless"
-)  # The worker starts faster without `configure_logging`.
 SOURCE_BYTES_MAX: Final = 16 * 1_048_576
 
 RoomFileErrorKind = Literal[
@@ -37,19 +32,6 @@ RoomFileErrorKind = Literal[
 
 class RoomFileError(ClassifiedError[RoomFileErrorKind]):
     """The rooms file cannot be loaded. The message gives the reason."""
-
-
-class PrintToLogStream(TextIOBase):
-    """A text stream that writes each line to the node's log."""
-
-    def __init__(self) -> None:
-        self._line = ""
-
-    def write(self, text: str, /) -> int:
-        *lines, self._line = (self._line + text).split("\n")
-        for line in lines:
-            _LOG.info("rooms: %s", line)
-        return len(text)
 
 
 TOO_LONG_S: Final = 0.5
@@ -77,32 +59,21 @@ class CallbackTimeLimit:
             signal.setitimer(signal.ITIMER_REAL, 0)
 
 
-def load_rooms(path: Path, run_callback: CallbackRunner = lambda method: method()) -> None:
-    """Load and register every `JsonRoom` class in a file. The rooms then run in the current process
-    instead of a worker process.
-    """
-    log = PrintToLogStream()
-    with redirect_stdout(log):
-        kinds = load_room_types(
-            path, read_source(path), run_callback, lambda line: log.write(f"{line}\n")
-        )
-    BEHAVIOURS.update(kinds)
-
-
 def read_source(path: Path) -> bytes:
     """Return the content of a rooms file. Raises `RoomFileError`."""
     if path.suffix != ".py":
         raise RoomFileError("not a Python file; the name must end in .py", kind="not-python")
     try:
         source = read_file(path, SOURCE_BYTES_MAX)
+        decode_text(source, path)
+    except NotUtf8Error as error:
+        raise RoomFileError(error.strerror, kind="not-utf-8") from None
     except OSError as error:
         too_large = isinstance(error, InputLimitError) and error.kind == "too-large"
         raise RoomFileError(
             error.strerror or "cannot read the file",
             kind="rooms-too-large" if too_large else "rooms-unreadable",
         ) from None
-    if not _is_decodable(source):
-        raise RoomFileError("the file is not UTF-8; save it with UTF-8 encoding", kind="not-utf-8")
     return source
 
 
@@ -143,14 +114,6 @@ def load_room_types(
             )
         behaviours[behaviour.name] = behaviour
     return behaviours
-
-
-def _is_decodable(source: bytes) -> bool:
-    """Return whether Python can decode the source. Some Windows editors and shells write UTF-16."""
-    try:
-        return "\0" not in decode_source(source)
-    except (SyntaxError, UnicodeDecodeError):
-        return False
 
 
 def _describe_error(error: BaseException, filename: str) -> str:

@@ -69,14 +69,29 @@ def test_export_path_is_rejected_before_recording(
     assert not capsys.readouterr().out
 
 
-@pytest.mark.parametrize(
-    "content", [b"\xff\x81\none\n", "one\r\n".encode("utf-8-sig"), "one\r\n".encode("utf-16")]
-)
+@pytest.mark.parametrize("content", [b"unknown\n\none\r", "one\r\n".encode("utf-8-sig")])
 def test_damaged_or_edited_progress_file_keeps_its_lessons(content: bytes, tmp_path: Path) -> None:
     path = tmp_path / "lessons.txt"
     path.write_bytes(content)
     CompletedLessons(path).add("two")
     assert CompletedLessons(path).names >= {"one", "two"}
+
+
+@pytest.mark.parametrize("content", [b"\xff\x81\none\n", "one\r\n".encode("utf-16")])
+def test_progress_file_in_another_encoding_is_reported_and_not_replaced(
+    content: bytes,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    path = tmp_path / "lessons.txt"
+    path.write_bytes(content)
+    monkeypatch.setattr("talk.learn.progress._default_path", lambda: path)
+    completed = CompletedLessons()
+    completed.add("two")
+    assert (completed.names, path.read_bytes()) == ({"two"}, content)
+    run_command("--list")
+    assert f"{path}: it is not UTF-8" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("home", ["", "/dev/null"])
@@ -103,3 +118,8 @@ def test_checking_an_output_path_preserves_a_link_to_a_new_file(tmp_path: Path) 
 def test_error_for_a_missing_directory_has_no_line_number(tmp_path: Path) -> None:
     with pytest.raises(DeckError, match=r"nope(?!:1)"):
         open_lessons(tmp_path / "nope")
+
+
+def test_ring_is_a_view_of_its_own_in_a_lesson() -> None:
+    (lesson,) = open_lessons(BUNDLED / "5-where-keys-live.md")
+    assert "ring" in {diagram.kind for slide in lesson.deck.slides for diagram in slide.diagrams}

@@ -17,7 +17,6 @@ from masterless_addons.systems.erlang.client import CallOptions, ErlangNode
 from masterless_addons.systems.erlang.dist import connection as erlang_link
 from masterless_addons.systems.erlang.dist import handshake as erlang_handshake
 from masterless_addons.systems.erlang.dist.handshake import (
-    PUBLISHED,
     CallerIdentity,
     NodeExitedError,
     NodeHungError,
@@ -35,7 +34,7 @@ from masterless_addons.systems.erlang.rpc.calls import (
 )
 from tests.addons.systems.erlang.dist.test_terms import ZOO
 from tests.addons.systems.erlang.failures import FAULTS, TLS_ALERT, poll_with_fault
-from tests.addons.systems.erlang.fake import COOKIE, REFUSED, Call, Fake, plain
+from tests.addons.systems.erlang.fake import COOKIE, PUBLISHED, REFUSED, Call, Fake, plain
 from tests.addons.systems.erlang.polling import MYSELF, NAME, OTHER, kinds, until, watched
 from tests.loopback import TcpServer
 from tui.engines.mesh import ConnectedNodes
@@ -183,9 +182,8 @@ async def test_handshake_displaced_by_another_command_is_not_a_wrong_cookie() ->
         assert (adapter.failure, fake.cookie_attempts) == (None, 4)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_cookie_file_may_have_a_byte_order_mark(tmp_path: Path, encoding: str) -> None:
-    (file := tmp_path / "cookie").write_bytes("secret\r\n".encode(encoding))
+def test_cookie_file_may_have_a_byte_order_mark(tmp_path: Path) -> None:
+    (file := tmp_path / "cookie").write_bytes("secret\r\n".encode("utf-8-sig"))
     assert erlang_handshake._read_cookie_file(file) == "secret"
 
 
@@ -361,7 +359,7 @@ def test_cookie_in_an_address_is_rejected_and_not_echoed() -> None:
     assert "hunter2" not in str(raised.value)
 
 
-@pytest.mark.parametrize("text", ["", "\n", "a" * 300, "\x00\x01"])
+@pytest.mark.parametrize("text", ["", "\n", "a" * 300, "\x01\x02"])
 def test_invalid_or_missing_cookie_file_is_rejected(text: str, tmp_path: Path) -> None:
     file = tmp_path / "cookie"
     file.write_text(text)
