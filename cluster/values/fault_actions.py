@@ -35,8 +35,7 @@ from cluster.values.members import NodeId
 FAULT_VERBS: Final[dict[str, FaultCommand]] = {
     **ORDERS,
     "restart": "start",
-    "split": "partition",
-    "netsplit": "partition",
+    "netsplit": "split",
 }
 """The command for each word that can start a fault."""
 MASTER: Final = "master"
@@ -63,7 +62,7 @@ class FaultAction(Struct, frozen=True, tag="fault"):
 
     order: FaultCommand
     nodes: tuple[NodeId, ...] = ()
-    """The target node, the two ends of a `cut`, or one side of a `partition`. With a node, `heal`
+    """The target node, the two ends of a `cut`, or one side of a `split`. With a node, `heal`
     ends only the isolation of that node.
     """
     amount: int = 0
@@ -71,7 +70,7 @@ class FaultAction(Struct, frozen=True, tag="fault"):
     one_way: bool = False
     """Whether a `cut` drops only the packets from its first node."""
     other_side: tuple[NodeId, ...] = ()
-    """The remaining nodes of a `partition`, if the user listed them. `resolve_nodes` verifies them."""
+    """The remaining nodes of a `split`, if the user listed them. `resolve_nodes` verifies them."""
 
     @property
     def takes(self) -> FaultArguments:
@@ -93,8 +92,7 @@ class FaultAction(Struct, frozen=True, tag="fault"):
     @property
     def text(self) -> str:
         """The action as a user would type it, such as `slow n1 200ms`."""
-        verb = "split" if self.order == "partition" else self.order
-        words: list[str] = [verb, *self.nodes]
+        words: list[str] = [self.order, *self.nodes]
         if self.one_way:
             words.insert(2, ONE_WAY)
         if self.takes == "share":
@@ -155,6 +153,11 @@ def resolve_toggle(
 
 
 # --- the grammar -------------------------------------------------------------------------------------
+
+
+def convert_stored_verb(verb: str) -> str:
+    """Return the current spelling of a verb from a deck, a lesson, a rehearsal or a link."""
+    return "split" if verb == "partition" else verb
 
 
 def parse_fault(text: str) -> FaultAction:

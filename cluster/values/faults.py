@@ -20,7 +20,7 @@ LastingFault = Literal[
 FaultKind = Literal[LastingFault, "start", "resume", "heal", "drain", "undrain"]
 """The name of a fault in facts and recordings."""
 FaultCommand = Literal[
-    "kill", "start", "pause", "resume", "isolate", "cut", "partition", "heal", "lose", "slow",
+    "kill", "start", "pause", "resume", "isolate", "cut", "split", "heal", "lose", "slow",
     "wipe", "add", "drain", "leave", "undo", "reconnect", "undrain",
 ]  # fmt: skip
 """The fault commands that users can run on a live cluster. `undo` reverts the latest command
@@ -94,7 +94,8 @@ _ROWS: Final = (
     Fault("isolate", "node", "heal", "cut off", "cut every link of one node",
           ("lab", "simulator", "dashboard", "deck"), makes_unresponsive=True, progress_text="cutting the links of {}"),
     Fault("partition", "side", "heal", "split off", "split these nodes from the other nodes",
-          ("lab", "simulator", "dashboard", "shell", "deck"), makes_unresponsive=True, progress_text="cutting {} off"),
+          ("lab", "simulator", "dashboard", "shell", "deck"), order="split", makes_unresponsive=True,
+          progress_text="cutting {} off"),
     Fault("heal", "nothing", "cut", "healed", "restore every link",
           ("lab", "node", "simulator", "dashboard", "shell", "deck"), progress_text="restoring the links"),
     Fault("loss", "share", "heal", "loses packets",

@@ -1221,7 +1221,7 @@ paths:
       responses:
         '200':
           description: The body is one fact that describes the node's members, ring, transfers and rooms. Its `payload.version`
-            is the node's version of masterless, which version 0.15 omits.
+            is the node's version of masterless.
           content:
             application/json:
               schema:

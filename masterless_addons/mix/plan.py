@@ -103,7 +103,7 @@ def default_fault_steps(
         ]
     for nodes in split_off:
         steps += [
-            FaultStep(FaultAction("partition", nodes), hold_s=silent_s),
+            FaultStep(FaultAction("split", nodes), hold_s=silent_s),
             FaultStep(FaultAction("heal"), settles=True),
         ]
     return [

@@ -84,7 +84,7 @@ class CheckResult(Struct, frozen=True):
 
 
 def result_to_json(result: CheckResult) -> str:
-    """Encode the result. Scripts expect the spelling `partition` for the command `split`."""
+    """Encode the result. JSON names a split `partition`, as the facts and the incidents do."""
     return to_json(_respell_splits(msgspec.to_builtins(result)))
 
 

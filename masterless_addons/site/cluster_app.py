@@ -167,7 +167,7 @@ class PageClusterApp(PageApp):
         if self.player.is_playing:
             return self.player.status(scene)
         status = replace(status, picture="diagram" if self.shows_diagram else "terminal")
-        if scene.walk is not None and self.state.selection.screen == "home":
+        if scene.walk is not None and self.state.selection.screen == "overview":
             return _walk_status(scene, scene.walk, status)
         if scene.stepping is not None:
             self.shows_diagram = False  # Only the dashboard draws the waiting messages.

@@ -145,7 +145,7 @@ class ExperimentPlayer:
         self._pages, self._index, self._result_at = [], 0, 0
         self._source.turn(1)
         self._arrivals.reset()
-        self._app.state.selection = open_screen(self._app.state.selection, "home")
+        self._app.state.selection = open_screen(self._app.state.selection, "overview")
         self._app.state.request_repaint()
 
     # --- the clock -------------------------------------------------------------------------------

@@ -16,7 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 from pygments.lexers import get_all_lexers
 
-from cluster.values.faults import FAULTS
+from cluster.values.faults import BY_ORDER
 from talk.deck.code_attributes import split_language_and_attributes
 from talk.deck.comments import DeckCommand, parse_comment, parse_front_matter
 from talk.deck.grammar.conditions import parse_node_number
@@ -328,7 +328,7 @@ def _is_agreement_checked_too_early(slide: Slide, claim: DeckClaim) -> bool:
         return False
     steps = next((cue.steps for cue in slide.cues if cue.alias == claim.alias), ())
     first = next((step for step in steps if isinstance(step, Act)), None)
-    return first is not None and first.verb in FAULTS and FAULTS[first.verb].makes_unresponsive
+    return first is not None and first.verb in BY_ORDER and BY_ORDER[first.verb].makes_unresponsive
 
 
 def _check_untriggerable_cues(
@@ -338,7 +338,7 @@ def _check_untriggerable_cues(
 
     Such a cue waits for a condition on a node, but no action affects that node.
     """
-    if any(act.verb in ("partition", "undo", "heal", "reconnect") for act in actions):
+    if any(act.verb in ("split", "undo", "heal", "reconnect") for act in actions):
         return
     touched = {name for act in actions for name in act.targets}
     for cue in slide.cues:

@@ -179,7 +179,7 @@ class TutorialApp(MasterlessApp):
         )
         views = (step.view for step in lesson.steps if step.view is not None)
         shows_steps = any(view.options.get("panel") == "steps" for view in views)
-        self.state.step_screen = "home" if shows_steps else "flow"
+        self.state.step_screen = "overview" if shows_steps else "messages"
         title = "sim" if self.session.backend.simulated else "lesson"
         self.options = replace(self.options, title=title)
         self.state.selection, self.keys.followed_key, self._position = Selection(), "", ()
@@ -232,10 +232,10 @@ class TutorialApp(MasterlessApp):
 
     def _show_solved_challenge(self) -> None:
         """Return to the card, because the reader may have solved the challenge on another tab."""
-        if self.steps.view is not None and self.state.selection.screen == "flow":
+        if self.steps.view is not None and self.state.selection.screen == "messages":
             self._ignores_enter_until = monotonic() + SOLVED_PAUSE_S
         self.action_menu.close()
-        self.state.selection = replace(self.state.selection, screen="home", help=False)
+        self.state.selection = replace(self.state.selection, screen="overview", help=False)
 
     def _select_pending_message_for(self, action: Act) -> None:
         """Select the waiting message that a step's action is about."""
@@ -275,7 +275,7 @@ class TutorialApp(MasterlessApp):
             self._handle_menu_key("run")
             return
         state = session.state
-        self.state.selection = replace(self.state.selection, screen="home", help=False, term="")
+        self.state.selection = replace(self.state.selection, screen="overview", help=False, term="")
         match command.verb:
             case "answer":
                 self._choose_answer(state, command.number)
@@ -329,9 +329,11 @@ class TutorialApp(MasterlessApp):
         elif action in _PAGE_ACTIONS and not (self.pointer.uses_page_keys or self._shows_walk):
             self._handle_page_key(action)
         elif (
-            action == "back" and self.state.selection.screen != "home" and not self._is_popup_open()
+            action == "back"
+            and self.state.selection.screen != "overview"
+            and not self._is_popup_open()
         ):
-            super().perform_action("home")
+            super().perform_action("overview")
         elif not (self._is_lesson_visible() and self._try_handle_lesson_key(action)):
             super().perform_action(action)
         self._focus_dashboard_on_step()
@@ -343,7 +345,7 @@ class TutorialApp(MasterlessApp):
         if self._is_popup_open():
             super().perform_action("back")
         elif not self._is_lesson_visible():
-            super().perform_action("home")
+            super().perform_action("overview")
         elif action == "older":
             self._go_back(state)
         elif state.has_unsolved_challenge and not (
@@ -365,7 +367,7 @@ class TutorialApp(MasterlessApp):
         )
 
     def _is_lesson_visible(self) -> bool:
-        return self.state.selection.screen == "home" and not self._is_popup_open()
+        return self.state.selection.screen == "overview" and not self._is_popup_open()
 
     def _is_starting(self) -> bool:
         session = self.session
@@ -379,7 +381,7 @@ class TutorialApp(MasterlessApp):
             if not self._can_resume_lesson():
                 self._requested = self.menu.lesson
             self.in_menu = False
-            self.state.selection = replace(self.state.selection, screen="home", help=False)
+            self.state.selection = replace(self.state.selection, screen="overview", help=False)
         elif action == "back":
             self.switch_program()
         elif action in ("tutorial", "older") and self.session is not None:
@@ -508,7 +510,7 @@ class TutorialApp(MasterlessApp):
                 paint_lesson_footer(frame, scene, ())
             return frame
         if (
-            self.state.selection.screen != "home"
+            self.state.selection.screen != "overview"
             or self.state.selection.has_text_sheet
             or scene.term
         ):

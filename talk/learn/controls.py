@@ -39,8 +39,8 @@ def user_input_for_action(action: Act | None) -> KeyOrCommand:
             return KeyOrCommand("w", f"put {key} {value}", node)
         case "read", (key, node):
             return KeyOrCommand(f":get {key}", f"get {key}", node)
-        case (("partition" | "cut" | "heal" | "quorum") as verb, args):
-            command = " ".join(("split" if verb == "partition" else verb, *args))
+        case (("split" | "cut" | "heal" | "quorum") as verb, args):
+            command = " ".join((verb, *args))
             return KeyOrCommand(f":{command}", command)
         case "step", _:
             return KeyOrCommand("d")
@@ -65,7 +65,7 @@ def matches_fault(action: Act, fault: FaultAction, members: Collection[str]) -> 
             return True
         case "pause", "resume":
             return fault.nodes == expected.nodes
-        case "partition", "partition":  # Either side describes the same split.
+        case "split", "split":  # Either side describes the same split.
             return set(fault.nodes) in (targets, set(members) - targets)
         case "cut", "cut" if not fault.one_way and not expected.one_way:
             return set(fault.nodes) == targets

@@ -19,9 +19,11 @@ ALL_LESSONS: Final = Offer(
 RESTART: Final = Offer(
     "restart", "Restart the lesson", "lesson", LessonCommand("restart"), "ctrl+r"
 )
-BACK_TO_LESSON: Final = Offer("to lesson", "Back to the lesson", "lesson", PressKey("home"), "esc")
+BACK_TO_LESSON: Final = Offer(
+    "to lesson", "Back to the lesson", "lesson", PressKey("overview"), "esc"
+)
 _KINDS_OF_VERBS: Final = {
-    "partition": "move",
+    "split": "move",
     "heal": "undo",
     "cut": "menu cut",
     "resume": "pause",

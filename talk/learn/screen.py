@@ -109,7 +109,7 @@ def paint_verdict(frame: Frame, scene: Scene) -> None:
         frame.text(0, VERDICT_ROW, f" {PREDICT_FIRST}".ljust(frame.width), "muted", bg=BAR)
     else:
         line = lesson_verdict(scene, frame.width - _VERDICT_MARGIN)
-        paint_health_summary(frame, scene, "home", line, "")
+        paint_health_summary(frame, scene, "overview", line, "")
 
 
 def paint_lesson(
@@ -138,9 +138,9 @@ def paint_lesson(
         rows = max(_CARD_ROWS, body.height - max(_PICTURE_ROWS, body.height * 3 // 5))
         top, card = body.split_bottom(min(rows, body.height - 3))
         paint_step_diagram(frame, quiet, top, picture)
-    paint_tab_row(frame, scene, "home")
+    paint_tab_row(frame, scene, "overview")
     # The lesson's footer has the notice.
-    paint_timeline_and_footer(frame, replace(scene, notice=""), "home")
+    paint_timeline_and_footer(frame, replace(scene, notice=""), "overview")
     if scene.stepping is not None:
         paint_banner(frame, scene.stepping)
     else:
@@ -293,4 +293,4 @@ def paint_back_to_lesson_shortcut(frame: Frame) -> None:
     frame.text(gap, y, " " * (x - gap), bg=BAR)
     frame.text(x, y, label, "badge", bg="accent", bold=True)
     frame.hits = [hit for hit in frame.hits if hit.y != y or hit.x < gap]
-    frame.add_hitbox(x, y, len(label), 1, Button("home"))
+    frame.add_hitbox(x, y, len(label), 1, Button("overview"))

@@ -26,6 +26,7 @@ from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts import Fact
 from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE
+from cluster.values.fault_actions import convert_stored_verb
 from talk.deck.model import Act, ClusterSpec, Deck, Slide, slide_actions
 from talk.deck.vocabulary import BEAM
 from talk.stage.backend import (
@@ -121,6 +122,9 @@ class _SlideSegmentParser:
 
     def _read_event(self, mark: RecordedMark) -> None:
         keyword, _, rest = mark.label.partition(" ")
+        if keyword in ("act", "did"):
+            verb, space, arguments = rest.partition(" ")
+            rest = f"{convert_stored_verb(verb)}{space}{arguments}"
         visit = self._current_segment
         if keyword == "stretch":
             self._stretch = _parse_slowdown_factor(rest)

@@ -111,7 +111,7 @@ def compare(
 def measure_dashboard(seed: int, rounds: int) -> None:
     half = tuple(node_names(SHOWN_NODES)[: SHOWN_NODES // 2])
     actions = {
-        SETTLING: FaultAction("partition", half),
+        SETTLING: FaultAction("split", half),
         SETTLING + SPLIT_TICKS: FaultAction("heal"),
     }
     with tempfile.TemporaryDirectory(prefix="masterless-bench-") as directory:
@@ -120,8 +120,8 @@ def measure_dashboard(seed: int, rounds: int) -> None:
         compare(
             "dashboard",
             "ms of CPU time per tick",
-            split=lambda: tick_ms("home", SPLIT_TICKS + MERGE_TICKS, split),
-            calm=lambda: tick_ms("home", SPLIT_TICKS + MERGE_TICKS, calm),
+            split=lambda: tick_ms("overview", SPLIT_TICKS + MERGE_TICKS, split),
+            calm=lambda: tick_ms("overview", SPLIT_TICKS + MERGE_TICKS, calm),
             rounds=rounds,
         )
 

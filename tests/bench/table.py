@@ -54,7 +54,7 @@ KEYS = "keys --keys {keys}"
 ROWS = (
     Row("ring", "CPU time per tick: the Ring tab / a minimal Textual app",
         Figure(SCREENS, "ring relative to a minimal Textual app"), 1.5),
-    Row("home", "CPU time per tick: the Overview / a minimal Textual app",
+    Row("overview", "CPU time per tick: the Overview / a minimal Textual app",
         Figure(SCREENS, "home relative to a minimal Textual app"), 1.5),
     Row("failure", "CPU time per tick: the Overview during a failure / a minimal Textual app",
         Figure(SCREENS, "home during a failure relative to a minimal Textual app"), 1.5),

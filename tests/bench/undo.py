@@ -48,7 +48,7 @@ def undo_times(architecture: ArchitectureName, nodes: int, seconds: int) -> list
         encoded = msgspec.msgpack.encode(session.handle_command(StepCommand("back")))
         state = msgspec.msgpack.decode(encoded, type=SimResponse).stepping
         assert state is not None
-        paint_screen("flow", Scene(view, view.at, stepping=StepModeView(state)), 120, 36)
+        paint_screen("messages", Scene(view, view.at, stepping=StepModeView(state)), 120, 36)
         times.append(perf_counter() - began)
     return times
 

@@ -180,7 +180,7 @@ operations:
     summary: Get the current state of the node.
     text: &msgpack 'The response is JSON by default. To receive MessagePack, send `Accept: application/msgpack`.'
     responses:
-      200: {text: "The body is one fact that describes the node's members, ring, transfers and rooms. Its `payload.version` is the node's version of masterless, which version 0.15 omits.", schema: Fact, msgpack: true}
+      200: {text: "The body is one fact that describes the node's members, ring, transfers and rooms. Its `payload.version` is the node's version of masterless.", schema: Fact, msgpack: true}
   GET /record:
     id: getRecord
     summary: Get the facts that the node retains for incident reports.

@@ -200,8 +200,8 @@ class InspectedCluster(Tutorial):
 def with_path(scene: Scene) -> Scene:
     """Add the guide strip that stands above the full dashboard."""
     progress = Progress(Permissions(has_writer=True, may_hold=True, may_wipe=True))
-    step = next_step(scene, "home", progress)
-    return replace(scene, narration=narrate(scene, "home", step, progress, is_guided=False))
+    step = next_step(scene, "overview", progress)
+    return replace(scene, narration=narrate(scene, "overview", step, progress, is_guided=False))
 
 
 def with_stage(scene: Scene, name: StageName) -> Scene:
@@ -237,7 +237,7 @@ def split_scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     cluster.run(16 * SECOND)
     cluster.enter(split)
     cluster.run(10 * SECOND)  # The demo has written its key on both sides.
-    yield "split", "home", with_path(cluster.scene())
+    yield "split", "overview", with_path(cluster.scene())
 
     cluster.enter(first_put, first_node)
     cluster.enter(second_put, second_node)
@@ -298,8 +298,8 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     cluster.run(16 * SECOND)
     cluster.inject("kill", VICTIM)
     cluster.run(6 * SECOND)
-    yield "kill", "home", with_path(cluster.scene(VICTIM))
-    yield "members", "matrix", gossip_scene()
+    yield "kill", "overview", with_path(cluster.scene(VICTIM))
+    yield "members", "members", gossip_scene()
     yield "rooms", "rooms", cluster.scene()
 
     cluster.run(17 * SECOND)
@@ -312,28 +312,28 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
 
     notice = cluster.put(KEY, "hello")
     cluster.run(2 * SECOND)
-    yield "write", "home", with_path(replace(cluster.scene(), notice=notice))
+    yield "write", "overview", with_path(replace(cluster.scene(), notice=notice))
     yield "ring", "ring", cluster.scene()
-    yield "messages", "flow", cluster.scene()
+    yield "messages", "messages", cluster.scene()
     yield "keys", "key", stored_key_scene()
-    yield "metrics", "plots", cluster.scene()
+    yield "metrics", "metrics", cluster.scene()
     yield "node", "node", cluster.scene(VICTIM)
     yield "compare", "compare", replace(design_scene("compare"), compare=comparison())
-    yield "inspect", "home", inspected_scene()
-    yield "elixir", "home", final_scene(ELIXIR_RECORDING)
-    yield "cassandra", "home", asyncio.run(cassandra_scene())
-    yield "couchdb", "home", asyncio.run(couchdb_scene())
+    yield "inspect", "overview", inspected_scene()
+    yield "elixir", "overview", final_scene(ELIXIR_RECORDING)
+    yield "cassandra", "overview", asyncio.run(cassandra_scene())
+    yield "couchdb", "overview", asyncio.run(couchdb_scene())
     if shutil.which("mix"):
-        yield "mix", "home", mix_scene()
+        yield "mix", "overview", mix_scene()
     else:
         print("Keeping mix.svg, because Elixir is not installed")
 
     cluster.step_through_write(deliveries=2)
-    yield "step", "flow", cluster.scene()
+    yield "step", "messages", cluster.scene()
 
     yield from split_scenes()
-    yield "split-brain", "home", design_scene("split-brain")
-    yield "majority", "home", concept_scenario("majority", until_s=16).scene()
+    yield "split-brain", "overview", design_scene("split-brain")
+    yield "majority", "overview", concept_scenario("majority", until_s=16).scene()
 
 
 def screenshots() -> dict[str, Frame]:

@@ -39,9 +39,9 @@ SPELLINGS = {
     FaultAction("cut", ("n2", "n1"), one_way=True): [
         "cut n2 > n1", "cut n2>n1", "cut n2 -> n1", "cut n2,>,n1",
     ],
-    FaultAction("partition", ("n1", "n2")): [
-        "partition n1,n2", "split n1,n2", "split n1 n2", "split n1,n2,n1", "split n1,n2 | n3,n4,n5",
-        "partition n1 n2|n5 n4 n3", "netsplit n1,n2",
+    FaultAction("split", ("n1", "n2")): [
+        "split n1,n2", "split n1,n2", "split n1 n2", "split n1,n2,n1", "split n1,n2 | n3,n4,n5",
+        "split n1 n2|n5 n4 n3", "netsplit n1,n2",
     ],
     FaultAction("lose", amount=20): ["lose 20%", "lose 20"],
     FaultAction("lose"): ["lose nothing", "lose 0"],
@@ -124,7 +124,7 @@ def test_link_ignores_an_argument_of_a_fault_that_takes_none() -> None:
 def test_abbreviation_never_selects_a_fault_that_moves_or_erases_data() -> None:
     assert parse_command("w", VIEW) == parse_command("write", VIEW)
     assert parse_command("dr n1 n2 write", VIEW).verb == "drop"
-    assert from_inject("spl n1") == FaultAction("partition", ("n1",))
+    assert from_inject("spl n1") == FaultAction("split", ("n1",))
     with pytest.raises(InvalidCommandError):
         parse_command("wi n1", VIEW)
 

@@ -26,7 +26,7 @@ Split
 start nodes=5 architecture={architecture} answers={rate} players=pinned
 on enter
 sleep 3s
-partition n4,n5
+split n4,n5
 sleep {seconds}s
 heal
 sleep 10s

@@ -30,7 +30,7 @@ def demo(at: int) -> Scene:
     return replace(scene_at(at), can_inject_faults=True, writable=True, selected=None)
 
 
-def footer(scene: Scene, width: int, screen: ScreenName = "home") -> list[str]:
+def footer(scene: Scene, width: int, screen: ScreenName = "overview") -> list[str]:
     fitted = fit_action_labels(footer_actions(scene, screen), width)
     return [f"{action.cap} {label}" for action, label in fitted]
 
@@ -62,7 +62,7 @@ def test_footer_fits_and_always_offers_help_and_quit(screen: ScreenName) -> None
 def test_a_notice_moves_no_action(width: int, notice: str) -> None:
     def targets(scene: Scene) -> list[ClickRegion]:
         frame = Frame(width, 36)
-        paint_footer(frame, scene, "home")
+        paint_footer(frame, scene, "overview")
         return frame.hits
 
     before, during = targets(demo(DEAD)), targets(replace(demo(DEAD), notice=notice))
@@ -74,7 +74,7 @@ def test_a_notice_moves_no_action(width: int, notice: str) -> None:
 @pytest.mark.parametrize("length", range(10, 60, 8))
 def test_a_notice_and_the_next_step_are_both_visible(size: tuple[int, int], length: int) -> None:
     frame, notice = Frame(*size), "x" * (length * size[0] // 64)
-    paint_footer(frame, replace(demo(DEAD), notice=notice), "home")
+    paint_footer(frame, replace(demo(DEAD), notice=notice), "overview")
     assert Button("start") in [hit.target for hit in frame.hits]
     assert "".join(frame.lines()).count(notice) == 1
 

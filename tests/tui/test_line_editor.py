@@ -12,7 +12,7 @@ from tui.view.model import ClusterView
 
 
 def offer(text: str) -> tuple[str, ...]:
-    words = ("kill n1", "kill n2", "kill n3", "matrix")
+    words = ("kill n1", "kill n2", "kill n3", "members")
     return tuple(word for word in words if word.startswith(text))
 
 

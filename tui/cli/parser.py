@@ -36,7 +36,7 @@ def suggest_closest(word: str, candidates: Iterable[str]) -> str:
 
 DESTRUCTIVE_WORDS: Final = frozenset(
     ("forget", "drain", "delete", "close", "cancel", "--accept-loss", "--yes", "--restored")
-) | frozenset(("fault", "cut", "split", "partition", "lose", "loss", "slow", "delay"))
+) | frozenset(("fault", "cut", "split", "lose", "loss", "slow", "delay"))
 """Commands and options that can harm a cluster. They are never suggested for another word."""
 COMMAND_FOR_WORD: Final = {
     "attach": "inspect",

@@ -279,8 +279,11 @@ class CommandLine:
         """Run the action of a keyboard shortcut. If the shortcut belongs to the Messages tab,
         switch to that tab first.
         """
-        if BY_ACTION[action].screens[0] == "flow" and self._state.selection.screen != "flow":
-            self._state.selection = replace(self._state.selection, screen="flow", help=False)
+        if (
+            BY_ACTION[action].screens[0] == "messages"
+            and self._state.selection.screen != "messages"
+        ):
+            self._state.selection = replace(self._state.selection, screen="messages", help=False)
         self._host.perform_action(action)
 
     def _set_speed(self, speed: float) -> Notice:

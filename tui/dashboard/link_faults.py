@@ -77,7 +77,7 @@ class LinkFaultInjector:
             case "cut", (a, b):
                 link = describe_link(a, b, one_way=True)
                 return await self._apply_cut(link, {a: (b,)}, "out")
-            case "partition", side:
+            case "split", side:
                 return await self.partition(side)
             case (("heal" | "reconnect"), _):
                 return await self.heal()

@@ -47,7 +47,7 @@ BATCH_US: Final = STEP_US // 2
 BATCH_FACTS_MAX: Final = 200
 IMPORT_DELAY_US: Final = 3_000_000
 """The delay before the other painters are imported, which leaves the CPU to the starting nodes."""
-FIGURES: Final[tuple[ScreenName, ...]] = ("home", "ring")
+FIGURES: Final[tuple[ScreenName, ...]] = ("overview", "ring")
 """The screens that are painted less often while only figures change."""
 SLOW_MODULES: Final = ("plotext", "cluster.client.async_transport")
 """Slow modules that painters and the Keys tab's HTTP client import on first use."""
@@ -152,7 +152,7 @@ class FramePacer:
         if figures and feed.view.events is self._painted.events and engine_info(feed.view):
             # An external system has no messages to replay, and its figures change once per poll.
             return max(interval, IDLE_US)
-        if screen == "home" and appearance.motion:
+        if screen == "overview" and appearance.motion:
             return min(interval, CROWDED_STEP_US if large else STEP_US)
         return interval
 

@@ -52,8 +52,8 @@ class Selection(Struct, frozen=True):
     the scroll position. It is independent of the cluster's state.
     """
 
-    screen: ScreenName = "home"
-    parent_tab: ScreenName = "home"
+    screen: ScreenName = "overview"
+    parent_tab: ScreenName = "overview"
     """The tab to which a detail screen returns."""
     selected: NodeId | None = None
     room: str = ""
@@ -105,7 +105,7 @@ def _apply_general_shortcut(
     selection: Selection, action: Action, view: ClusterView, now: int
 ) -> Selection:
     is_external = bool(view.observed.links) or view.application.has_traffic
-    has_stories = selection.screen == "flow" and not (is_external or selection.log)
+    has_stories = selection.screen == "messages" and not (is_external or selection.log)
     closes_overlay = action == "back" and (selection.has_text_sheet or selection.filter)
     is_for_trace = has_stories and not closes_overlay
     pictures = picture_entries(Scene(view, now)) if is_for_trace else ()
@@ -159,7 +159,7 @@ def _apply_application_shortcut(
     """Follow another process or select other traffic. Return None for unrelated shortcuts."""
     if selection.log or selection.has_text_sheet:
         return None
-    on_messages = selection.screen == "flow" and view.application.has_traffic
+    on_messages = selection.screen == "messages" and view.application.has_traffic
     on_processes = selection.screen == "rooms" and bool(view.observed.processes)
     step = 1 if action in ("right", "next_node") else -1
     if on_messages and action in ("next_node", "previous_node"):
@@ -196,7 +196,7 @@ def _select_adjacent_ring(
 
     On the Members tab, select the next or previous group instead.
     """
-    if selection.screen == "matrix":
+    if selection.screen == "members":
         return replace(selection, group=selection.group + step)
     if not view.observed.rings:
         return selection
@@ -230,7 +230,7 @@ def _select_left_or_right(
             return replace(selection, stage=adjacent_stage(scene, step), scroll=0)
         case "recovery":
             return replace(selection, selected=_adjacent_node(selection, view, now, step))
-        case "plots":
+        case "metrics":
             return replace(selection, plot=next_plot(selection.plot, step))
         case "applications":
             adjacent = adjacent_application(view, selection.selected, selection.application, step)
@@ -244,7 +244,7 @@ def apply_click(selection: Selection, target: str, view: ClusterView) -> Selecti
     """Return the selection after a mouse click. Clicking an already selected node opens its screen,
     and clicking an already selected room or chart deselects it.
     """
-    pictures = picture_entries(Scene(view, view.at)) if selection.screen == "flow" else ()
+    pictures = picture_entries(Scene(view, view.at)) if selection.screen == "messages" else ()
     if (trace := apply_trace_click(selection.look, target, view, pictures)) is not None:
         return replace(selection, look=trace)
     if target.startswith(PROCESS_TARGET):
@@ -332,11 +332,11 @@ def _selection_after_escape(selection: Selection) -> Selection:
         return replace(selection, partition=None)
     if selection.screen == "recovery" and selection.stage is not None:
         return replace(selection, stage=None)
-    if selection.screen == "plots" and selection.plot is not None:
+    if selection.screen == "metrics" and selection.plot is not None:
         return replace(selection, plot=None)
     if selection.selected is not None:
         return replace(selection, selected=None)
-    return replace(selection, screen="home")
+    return replace(selection, screen="overview")
 
 
 # --- Limits for the mouse and for links -----------------------------------------------------------

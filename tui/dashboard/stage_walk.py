@@ -88,7 +88,7 @@ class StageWalk:
         """Handle a shortcut that moves within the walk or ends it. Other tabs keep their keys."""
         if (visit := self._visit) is None:
             return self._try_ignore_extra_press(action)
-        is_shown = self._state.selection.screen == "home"
+        is_shown = self._state.selection.screen == "overview"
         if is_shown and action in _STEPS:
             index = max(0, visit.stop.index + _STEPS[action])
             if index < visit.stop.count:
@@ -142,12 +142,12 @@ class StageWalk:
             cards=stage_cards(past, at, route.view, route.incident, stages[index]),
         )
         self._latest = _Visit(route, playback.player, stop)
-        self._state.selection = open_screen(self._state.selection, "home")
+        self._state.selection = open_screen(self._state.selection, "overview")
         self._state.show_notice("")
 
     def _leave(self, route: _Route) -> None:
         self._latest = None
         self._feed.playback.restore_player(route.origin)
-        if self._state.selection.screen == "home":
+        if self._state.selection.screen == "overview":
             self._state.selection = open_screen(self._state.selection, route.origin_screen)
         self._state.show_notice("")

@@ -29,7 +29,7 @@ class DashboardState:
     """Whether the next tick must paint a frame."""
     closing: bool = False
     """Whether the dashboard is shutting down. Its last notice then stays on the screen."""
-    step_screen: ScreenName = "flow"
+    step_screen: ScreenName = "messages"
     """The tab that step mode opens. Its keys work there and on the Messages tab."""
     _notice_until: int = 0
     is_announcing: bool = False
@@ -42,7 +42,7 @@ class DashboardState:
     @property
     def is_step_tab_open(self) -> bool:
         """Whether the open tab shows the waiting messages during step mode."""
-        return self.selection.screen in ("flow", self.step_screen)
+        return self.selection.screen in ("messages", self.step_screen)
 
     def show_notice(self, notice: str) -> None:
         """Show a notice for a few seconds."""

@@ -77,9 +77,8 @@ class Conversion:
             MessageDropped: _convert_drop,
             FaultInjected: _convert_fault,
             OperationStarted: _convert_operation,
+            ServiceObserved: self._convert_observation,
         }
-        if self._has_text_findings:
-            self._converters[ServiceObserved] = _convert_observation
 
     def convert_facts(self, facts: list[Fact]) -> list[Fact]:
         """Return the facts in the current format."""
@@ -96,9 +95,6 @@ class Conversion:
         """Return a stored view in the current format, apart from its episodes."""
         if not self.is_needed:
             return view
-        findings = view.adapter_findings
-        if self._has_text_findings:
-            findings = _convert_findings(findings)
         trace = Trace(
             chunks=tuple(map(self._convert_trace_chunk, view.trace.chunks)),
             tail=tuple(self.convert_facts(list(view.trace.tail))),
@@ -106,10 +102,18 @@ class Conversion:
         return replace(
             view,
             nodes={name: _convert_node(node) for name, node in view.nodes.items()},
-            adapter_findings=findings,
+            adapter_findings=self._convert_findings(view.adapter_findings),
             disagreements=tuple(map(_convert_disagreement, view.disagreements)),
             trace=trace,
         )
+
+    def _convert_observation(self, observed: ServiceObserved) -> ServiceObserved:
+        return replace(observed, findings=self._convert_findings(observed.findings))
+
+    def _convert_findings(self, findings: Sequence[Finding]) -> tuple[Finding, ...]:
+        if self._has_text_findings:
+            findings = tuple(map(_convert_text_finding, findings))
+        return tuple(map(_with_current_screen, findings))
 
     def _convert_trace_chunk(self, chunk: TraceChunk) -> TraceChunk:
         stored = unpack_facts(chunk.blob)
@@ -260,6 +264,12 @@ _TRAITS_BY_SYSTEM: Final = {
 """The traits for recordings of release 0.2 and earlier, which store only the system's name. A new
 adapter needs no entry.
 """
+_RENAMED_SCREENS: Final = {
+    "home": "overview",
+    "matrix": "members",
+    "flow": "messages",
+    "plots": "metrics",
+}
 _CLIENTS_SERVED: Final = "All is answered; "  # verbatim
 _ONGOING: Final = re.compile(r"\bholds? ")  # verbatim
 _STEP_DETAIL: Final = re.compile(r" at |, else ")  # verbatim
@@ -273,15 +283,11 @@ def _with_traits(info: EngineInfo | None) -> EngineInfo | None:
     return replace(info, traits=_TRAITS_BY_SYSTEM.get(info.engine))
 
 
-def _convert_observation(observed: ServiceObserved) -> ServiceObserved:
-    return replace(observed, findings=_convert_findings(observed.findings))
+def _with_current_screen(finding: Finding) -> Finding:
+    return replace(finding, link=_RENAMED_SCREENS.get(finding.link, finding.link))
 
 
-def _convert_findings(findings: Sequence[Finding]) -> tuple[Finding, ...]:
-    return tuple(map(_convert_finding, findings))
-
-
-def _convert_finding(finding: Finding) -> Finding:
+def _convert_text_finding(finding: Finding) -> Finding:
     """Convert a finding of release 0.1, which has no short forms and no separate flags or step."""
     if finding.subcode or finding.next_step or finding.short_cause or finding.short_step:
         return finding  # It is from a later release, and the recording's header is lost.

@@ -79,7 +79,7 @@ class ManualFaults:
                 return self._set_packet_loss(fault.amount)
             case "slow", (name,):
                 return self._set_node_delay(name, fault.amount)
-            case "cut" | "partition", names:
+            case "cut" | "split", names:
                 return self._cut_links(fault.order, names, one_way=fault.one_way)
             case order, (name,):
                 return self._apply_node_fault(order, name)

@@ -24,7 +24,7 @@ def dashboard(*, remote: bool) -> MasterlessApp:
     async def begin(_sink: FactSink) -> tuple[FactSource, None]:
         return RecordedFacts(cluster.facts), None
 
-    options = DashboardOptions(screen="flow", payloads=payloads, remote=remote)
+    options = DashboardOptions(screen="messages", payloads=payloads, remote=remote)
     return MasterlessApp(begin, options, now=lambda _: cluster.at, environ=COLOUR)
 
 

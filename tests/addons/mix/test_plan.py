@@ -72,7 +72,7 @@ def test_standard_split_cuts_off_the_busiest_nodes(nodes: str, minority: str) ->
     ids=["punctual", "slow shutdown", "slow start"],
 )
 def test_slow_step_shortens_no_later_fault(durations: tuple[int, ...], expected: list[int]) -> None:
-    faults = [["1 leave n2"], ["2 start n2"], ["4 partition n2"], ["13 heal"]]
+    faults = [["1 leave n2"], ["2 start n2"], ["4 split n2"], ["13 heal"]]
     schedule, now, seconds = Schedule(), 0.0, list[float]()
     for step, duration in zip(
         parse_fault_steps(faults, BeamOptions(Path())), durations, strict=True
@@ -93,7 +93,7 @@ def test_invalid_port_is_rejected(
 
 
 def test_node_can_be_given_by_number_by_name_or_in_full() -> None:
-    faults = ["9 slow n3 2s", "1 cut n2 > a", "2 add", "3 partition n4,a@web", "4 kill n1"]
+    faults = ["9 slow n3 2s", "1 cut n2 > a", "2 add", "3 split n4,a@web", "4 kill n1"]
     steps = parse_fault_steps(
         [[f] for f in faults], BeamOptions(Path(), names=("a@web", "b", "n1"))
     )
@@ -186,13 +186,13 @@ def test_rejected_check_prints_its_error_as_json(
 
 
 def test_split_has_that_name_in_text_and_its_released_name_in_json() -> None:
-    steps = parse_fault_steps([["1 partition n2"], ["2 heal"]], BeamOptions(Path(), nodes=2))
+    steps = parse_fault_steps([["1 split n2"], ["2 heal"]], BeamOptions(Path(), nodes=2))
     fault = ", ".join(step.command_for([]) for step in steps)
     assert fault == "split n2@127.0.0.1, heal"
 
     failure = Failure("not-settled", "split brain", fault)
     result = CheckResult(False, "", [], [], [], 4, [], failures=[failure], injected=[fault])
     document = json.loads(result_to_json(result))
-    assert document["injected"] == ["partition n2@127.0.0.1, heal"]
+    assert document["injected"] == ["split n2@127.0.0.1, heal"]
     assert document["failures"][0]["fault"] == document["injected"][0]
     assert document["failures"][0]["text"] == "split brain"

@@ -136,7 +136,7 @@ def test_pass_reports_a_logged_error_and_a_single_point_of_failure(tmp_path: Pat
 
 def test_split_that_is_never_healed_fails_the_check(tmp_path: Path) -> None:
     project = write_project(tmp_path / "app")
-    options = "--nodes 2 --check --json --inject 0 partition n2 --timeout 1"
+    options = "--nodes 2 --check --json --inject 0 split n2 --timeout 1"
     ran = run(project, options, ERL_AFLAGS="-kernel net_ticktime 60")
     assert ran.returncode == 1
     assert [event["kind"] for event in json.loads(ran.stdout)["timeline"]][:2] == [
@@ -209,7 +209,7 @@ async def test_split_duplicates_a_name_and_undo_reverts_a_split_and_a_new_node(
         assert f"node 2 has port {lab.ports[n2]}" in read_tail(lab.log_path(n2))
         await until(lambda: timeline.view.observed.process_total == 1)
         events.clear()
-        await lab.apply_fault(FaultAction("partition", (n2,)))
+        await lab.apply_fault(FaultAction("split", (n2,)))
         await until(lambda: any(event.kind == "duplicate" for event in events))
         await lab.apply_fault(FaultAction("undo"))
         await lab.apply_fault(FaultAction("add"))

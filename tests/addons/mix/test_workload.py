@@ -166,7 +166,7 @@ def test_reported_loss_matches_the_files_that_were_lost(
 
 
 def test_lost_writes_name_the_cart_that_global_killed(capsys: pytest.CaptureFixture[str]) -> None:
-    options = "--nodes 2 --check --json --timeout 4 --inject 1 partition n2 --inject 9 heal"
+    options = "--nodes 2 --check --json --timeout 4 --inject 1 split n2 --inject 9 heal"
     assert main(["mix", str(SHOP), *options.split(), "--workload", str(SHOP / "workload.exs")]) == 1
     fault = json.loads(capsys.readouterr().out)["workload"]["faults"][-1]
     (cart,) = fault["ended_processes"]

@@ -198,7 +198,7 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
         await page.press(digit)
         # Give the app time to draw the tab, so that a rendering error would crash it now.
         await asyncio.sleep(0.2)
-        if screen == "plots":
+        if screen == "metrics":
             await wait_for(page, f"/⣿{{5}}.*Latency.* write p99 \\d/s.test({SCREEN})")
     assert "quit" not in await page.evaluate(SCREEN)
     await page.press("1", "R")
@@ -415,7 +415,7 @@ async def test_two_lessons_are_finished_by_touch_and_remembered(host: Host) -> N
     await tap(page, "dashboard")
     await wait_for(page, enabled_button("view matrix"))
     await assert_fits_a_phone(page)
-    for view in ("matrix", "flow", "recovery"):
+    for view in ("members", "messages", "recovery"):
         right = f"{enabled_button(f'view {view}')}.getBoundingClientRect().right"
         assert await page.evaluate(right) <= PHONE[0]
     await tap(page, "tutorial")
@@ -597,7 +597,7 @@ async def test_links_give_the_same_facts_in_the_browser_and_in_cpython(host: Hos
     session = WatchSession()
     for fragment in (
         "#seed=1&do=5+kill+n3&do=6+put+n1+k+v&do=7+start+n3",
-        "#seed=18446744073709551615&architecture=majority&do=5+partition+n1,n2&do=7+heal",
+        "#seed=18446744073709551615&architecture=majority&do=5+split+n1,n2&do=7+heal",
         "#seed=3&nodes=7&faults=hell&do=5+lose+20",
         "#seed=4&do=5+step&do=5+put+n1+k+v&do=5+deliver&do=5+run",
     ):

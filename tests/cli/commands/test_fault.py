@@ -42,9 +42,9 @@ def test_prompt_faults_reach_the_nodes_that_they_name(addresses: dict[str, str])
     assert faults_after("lose 5%") == [[loss], [loss], [loss, delay]]
     assert faults_after("lose nothing") == [[], [], [delay]]
     assert faults_after("slow n3 nothing") == [[], [], []]
-    for invalid in ("lose 95%", "slow n3 2", "slow n9 1s", "split n1,n2,n3", "partition n9"):
+    for invalid in ("lose 95%", "slow n3 2", "slow n9 1s", "split n1,n2,n3", "split n9"):
         assert fault(invalid) == 2
-    for line in ("split n1 n2", "partition n1,n2"):
+    for line in ("split n1 n2", "split n1,n2"):
         cuts = [["cut from n3"], ["cut from n3"], ["cut from n1", "cut from n2"]]
         assert faults_after(line) == cuts
         assert faults_after("heal --everywhere") == [[], [], []]

@@ -217,7 +217,7 @@ def test_output_uses_the_invoked_program_name(
         "fault heal --at AT",
         "fault heal --everywhere --at AT",
         "fault cut n2 --at AT",
-        "fault partition n2 --at AT",
+        "fault split n2 --at AT",
         "flow AT start quiz --on n1 n2",
         "flow AT stop quiz",
         "kv get k --at AT",

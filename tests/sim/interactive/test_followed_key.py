@@ -399,7 +399,7 @@ def test_screens_escape_the_invisible_characters_of_the_followed_key() -> None:
     viewer.put(key, "milk")
     viewer.wait(SECOND)
     scene = Scene(viewer.view, viewer.now, followed_key=key)
-    for screen in ("home", "ring"):
+    for screen in ("overview", "ring"):
         for size in ((120, 36), (80, 24)):
             text = "\n".join(map("".join, paint(screen, scene, *size).chars))
             assert r"q\u200dz" in text

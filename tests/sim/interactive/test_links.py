@@ -70,7 +70,7 @@ def test_a_link_keeps_any_key_value_and_time(key: str, value: str, at: int) -> N
     assert parse_link(f"#{format_link(link)}") == link
 
 
-SHARED = parse_link("#seed=7&do=8+partition+n1,n2&do=9+put+n1+th%C3%A9+hot!&at=20&sim=0b0594a5")
+SHARED = parse_link("#seed=7&do=8+split+n1,n2&do=9+put+n1+th%C3%A9+hot!&at=20&sim=0b0594a5")
 
 
 def test_every_cut_of_a_shared_link_is_rejected() -> None:

@@ -150,7 +150,7 @@ def test_counts_from_a_sample_are_lower_bounds() -> None:
     for fault, second in (("kill n3", 7), ("start n3", 13)):
         view = fold(view, session.handle_command(parse_fault(fault)).facts)
         view = fold(view, play(session, START + second * SECOND))
-        for screen in ("home", "ring", "recovery", "events"):
+        for screen in ("overview", "ring", "recovery", "events"):
             for size in ((160, 50), (80, 24), (40, 30)):
                 texts += paint_screen(screen, Scene(view, view.at), *size).lines()
         texts += paint_screen("node", Scene(view, view.at, selected="n3"), 160, 50).lines()

@@ -225,12 +225,11 @@ def test_links_can_be_cut_and_healed_manually() -> None:
     watch = WatchSession(Setup(4, 5))
     play(watch, START + 6 * SECOND)
     assert watch.handle_command(parse_fault("cut n1,n2")).rejection == ""
-    assert watch.handle_command(parse_fault("partition n1,n9")).rejection == "unknown-node"
+    assert watch.handle_command(parse_fault("split n1,n9")).rejection == "unknown-node"
     assert (
-        watch.handle_command(parse_fault("partition n1,n2,n3,n4,n5")).rejection
-        == "one-sided-partition"
+        watch.handle_command(parse_fault("split n1,n2,n3,n4,n5")).rejection == "one-sided-partition"
     )
-    assert watch.handle_command(parse_fault("partition n1,n2")).message
+    assert watch.handle_command(parse_fault("split n1,n2")).message
     network = watch.simulation.world.network
     assert network.is_cut(NodeId("n1"), NodeId("n3"))
     assert not network.is_cut(NodeId("n3"), NodeId("n4"))

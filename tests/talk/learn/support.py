@@ -135,7 +135,7 @@ class Reader:
             lambda: (
                 app.in_menu
                 or re.search(r"Step |Challenge \d", self.screen)
-                or app.state.selection.screen != "home"
+                or app.state.selection.screen != "overview"
             )
         )
         await self.until(lambda: app.in_menu or self.state.next_action != "wait")

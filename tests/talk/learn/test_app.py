@@ -29,7 +29,7 @@ async def test_reader_completes_a_lesson_with_the_dashboard_keys(tmp_path: Path)
         # The instruction stays hidden until the question is answered.
         assert "Select n3 again" not in reader.screen
         await reader.press("2", "3", "1")
-        assert (reader.state.choices[1], reader.app.state.selection.screen) == (0, "home")
+        assert (reader.state.choices[1], reader.app.state.selection.screen) == (0, "overview")
         assert "Select n3 again" in reader.screen
         await reader.press("enter", "k")
         assert reader.state.outcomes[1].is_as_expected
@@ -143,7 +143,7 @@ async def test_page_keys_scroll_a_tab_that_scrolls_and_leave_any_other(tmp_path:
         await reader.press("6", "pageup", "pagedown")
         assert reader.app.state.selection.screen == "events"
         await reader.press("2", "pagedown")
-        assert (reader.app.state.selection.screen, reader.state.next_action) == ("home", "act")
+        assert (reader.app.state.selection.screen, reader.state.next_action) == ("overview", "act")
         reader.app.action_do("help")
         reader.app.action_do("newer")
         assert reader.app.state.selection.help
@@ -154,7 +154,7 @@ async def test_escape_leaves_another_tab_then_the_lesson_then_the_tutorial(tmp_p
     async with tutorial(tmp_path / "progress") as reader:
         await reader.press("enter")
         await reader.press("2", "escape")
-        assert (reader.app.state.selection.screen, reader.app.in_menu) == ("home", False)
+        assert (reader.app.state.selection.screen, reader.app.in_menu) == ("overview", False)
         await reader.press("escape")
         assert reader.app.in_menu
         reader.app.perform_action("back")

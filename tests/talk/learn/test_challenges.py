@@ -26,12 +26,12 @@ ATTEMPTS = {
     11: ("isolate n2; wait 10", "kill n2; wait 3"),
     12: ("drop n1 client reply; put n1 a; get n2", "drop client n1 request; put n1 a; get n2"),
     13: (
-        "partition n1 n2; wait 4; put n4 a; heal; wait 10",
-        "partition n1 n2; wait 4; put n1 a; heal; wait 10",
+        "split n1 n2; wait 4; put n4 a; heal; wait 10",
+        "split n1 n2; wait 4; put n1 a; heal; wait 10",
     ),
     14: (
-        "put n4 a; wait 1; partition n3 n1; put n4 b; get n3",
-        "put n4 a; wait 1; partition n3 n1; put n4 b 1; get n3",
+        "put n4 a; wait 1; split n3 n1; put n4 b; get n3",
+        "put n4 a; wait 1; split n3 n1; put n4 b 1; get n3",
     ),
     15: (
         "isolate n3; isolate n1; put n3 a 1; put n4 b 1; put n1 c 1; heal; wait 15; get n4",

@@ -30,7 +30,7 @@ async def test_command_is_typed_completed_and_executed() -> None:
         await pilot.press("colon", "m", "e")
         await see_text(pilot, ":me")
         await pilot.press("tab", "enter")
-        await see_screen(pilot, "matrix")
+        await see_screen(pilot, "members")
         await pilot.press("colon", *letters("node n2"), "enter")
         await see_screen(pilot, "node")
         assert app.state.selection.selected == "n2"
@@ -82,7 +82,7 @@ async def test_filter_applies_while_typed_and_persists_across_screens() -> None:
         await pilot.press("enter")
         await see_text(pilot, "demo   /n4")
         await pilot.press("1")
-        await see_screen(pilot, "home")
+        await see_screen(pilot, "overview")
         await see_text(pilot, "demo   /n4")
         await pilot.press("escape")
         await see(pilot, lambda: app.displayed_scene().filter == "")
@@ -113,7 +113,7 @@ async def test_at_command_seeks_to_a_time() -> None:
 
 @pytest.mark.slow
 async def test_glyphs_command_applies_at_once() -> None:
-    app = dashboard(DEAD, options=DashboardOptions(screen="home"))
+    app = dashboard(DEAD, options=DashboardOptions(screen="overview"))
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "✕ 4 of 5 alive")
         await pilot.press("colon", *letters("glyphs ascii"), "enter")
@@ -122,7 +122,7 @@ async def test_glyphs_command_applies_at_once() -> None:
 
 @pytest.mark.slow
 async def test_theme_mono_command_removes_colour() -> None:
-    app = dashboard(DEAD, options=DashboardOptions(screen="home"))
+    app = dashboard(DEAD, options=DashboardOptions(screen="overview"))
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "✕ 4 of 5 alive")
         assert app.state.appearance.colour_depth == "truecolor"
@@ -138,10 +138,10 @@ async def test_key_immediately_after_a_command_is_a_shortcut() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
-        for key in ("colon", *"matrix", "enter", "1"):
+        for key in ("colon", *"members", "enter", "1"):
             app.post_message(Key(key, {"colon": ":", "enter": "\r"}.get(key, key)))
-        await see_screen(pilot, "home")
-        assert app.state.selection.screen == "home"
+        await see_screen(pilot, "overview")
+        assert app.state.selection.screen == "overview"
 
 
 @pytest.mark.slow
@@ -180,8 +180,8 @@ async def test_line_feed_submits_a_line_like_enter() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
-        await pilot.press("colon", *letters("matrix"), "ctrl+j")
-        await see_screen(pilot, "matrix")
+        await pilot.press("colon", *letters("members"), "ctrl+j")
+        await see_screen(pilot, "members")
         await pilot.press("9", "slash", *letters("room"), "ctrl+j")
         await see(
             pilot,

@@ -34,7 +34,7 @@ async def test_commands_cut_partition_and_heal_links() -> None:
     app = dashboard(hands=hands)
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
-        for line in ("cut n1 n3", "partition n1,n2 | n3 n4,n5", "heal", "undo", "slow n2 1s"):
+        for line in ("cut n1 n3", "split n1,n2 | n3 n4,n5", "heal", "undo", "slow n2 1s"):
             await pilot.press("colon", *letters(line), "enter")
         await see(pilot, lambda: len(hands.done) == 5)
     assert hands.done[:5] == ["cut n1 n3", "split n1 n2", "heal", "undo", "slow n2 1000ms"]
@@ -44,7 +44,7 @@ async def test_commands_cut_partition_and_heal_links() -> None:
 async def test_fault_on_an_attached_cluster_needs_confirmation() -> None:
     hands = ready()
     app = dashboard(
-        DEAD, hands=hands, options=DashboardOptions(screen="home", inspected_cluster=True)
+        DEAD, hands=hands, options=DashboardOptions(screen="overview", inspected_cluster=True)
     )
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
@@ -54,7 +54,7 @@ async def test_fault_on_an_attached_cluster_needs_confirmation() -> None:
         assert app.faults.awaits_confirmation
         await pilot.press("2")
         await see_text(pilot, CANCELLED)
-        assert app.state.selection.screen == "home", "the answer is no key besides"
+        assert app.state.selection.screen == "overview", "the answer is no key besides"
         await pilot.press("i", "y")
         await see(pilot, lambda: hands.done == ["isolate n1"])
         await pilot.press("u")
@@ -74,7 +74,7 @@ async def test_fault_on_an_attached_cluster_needs_confirmation() -> None:
 async def test_process_faults_on_an_attached_cluster_are_rejected_without_a_prompt() -> None:
     hands = ready()
     app = dashboard(
-        DEAD, hands=hands, options=DashboardOptions(screen="home", inspected_cluster=True)
+        DEAD, hands=hands, options=DashboardOptions(screen="overview", inspected_cluster=True)
     )
     async with app.run_test(size=(80, 24)) as pilot:
         await see_cluster(pilot)
@@ -90,10 +90,10 @@ async def test_process_faults_on_an_attached_cluster_are_rejected_without_a_prom
 
 @pytest.mark.slow
 async def test_read_only_view_explains_how_to_enable_faults() -> None:
-    app = dashboard(DEAD, options=DashboardOptions(screen="home"))
+    app = dashboard(DEAD, options=DashboardOptions(screen="overview"))
     async with app.run_test(size=(120, 36)) as pilot:
-        await see_screen(pilot, "home")
-        await pilot.press("colon", *letters("partition n1"), "enter")
+        await see_screen(pilot, "overview")
+        await pilot.press("colon", *letters("split n1"), "enter")
         await see_text(pilot, READ_ONLY_VIEW)
 
 

@@ -104,7 +104,7 @@ async def over_a_world(number: int, times: int) -> None:
                 if app.feed.view.nodes and not app.feed.facts:
                     break
                 await pilot.pause(0.1)
-            await see_screen(pilot, "home")
+            await see_screen(pilot, "overview")
             await play(pilot, Random(number), times, run_label)
     finally:
         await source.stop()

@@ -72,7 +72,7 @@ async def test_experiments_are_counted_only_after_the_cluster_has_formed() -> No
     run = ReaderRun()
     await run.next_frame()
     unformed = replace(run.scene, view=ClusterView())
-    narration = narrate(unformed, "home", Step(("Wait.",)), run.progress, is_guided=True)
+    narration = narrate(unformed, "overview", Step(("Wait.",)), run.progress, is_guided=True)
     assert narration.heading == ("Guided demo",)
     assert run.narration.heading == ("Guided demo: 6 experiments",)
 

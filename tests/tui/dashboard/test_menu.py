@@ -126,12 +126,12 @@ def scenes() -> tuple[Scene, Scene]:
 def test_step_mode_opens_with_the_nodes_and_a_write(
     scenes: tuple[Scene, Scene], size: tuple[int, int]
 ) -> None:
-    targets = {hit.target for hit in paint_screen("flow", scenes[0], *size).hits}
+    targets = {hit.target for hit in paint_screen("messages", scenes[0], *size).hits}
     assert {"offer:write", *scenes[0].view.nodes} <= targets
 
 
 def test_each_waiting_arrow_selects_its_message(scenes: tuple[Scene, Scene]) -> None:
-    frame = paint_screen("flow", scenes[1], 120, 36)
+    frame = paint_screen("messages", scenes[1], 120, 36)
     rows = enumerate(frame.lines())
     heads = [(row.index("●"), y) for y, row in rows if "─●" in row or "●─" in row]
     assert [target_at(frame, *head) for head in heads] == ["choice:0", "choice:1"]
@@ -153,7 +153,7 @@ def test_a_long_write_leaves_room_for_cancel(scenes: tuple[Scene, Scene]) -> Non
 
 def test_read_only_view_offers_no_change(scenes: tuple[Scene, Scene]) -> None:
     view = scenes[0].view
-    offers = available_offers(Scene(view, view.at, selected=next(iter(view.nodes))), "home")
+    offers = available_offers(Scene(view, view.at, selected=next(iter(view.nodes))), "overview")
     assert [each.id for each in offers if each.group in ("node", "data", "cluster")] == ["freeze"]
 
 
@@ -161,7 +161,7 @@ def test_read_only_view_offers_no_change(scenes: tuple[Scene, Scene]) -> None:
 def test_narrow_tall_screen_keeps_the_ring(
     scenes: tuple[Scene, Scene], size: tuple[int, int]
 ) -> None:
-    lines = paint_screen("home", replace(scenes[0], stepping=None), *size).lines()
+    lines = paint_screen("overview", replace(scenes[0], stepping=None), *size).lines()
     assert "Ring" in lines[2]
     assert any("Recovery" in line for line in lines[3:])
 

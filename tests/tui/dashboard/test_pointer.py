@@ -49,12 +49,12 @@ async def turn(pilot: Pilot[int], step: int, at: tuple[int, int]) -> None:
 
 @pytest.mark.slow
 async def test_tabs_and_footer_actions_are_buttons() -> None:
-    app = dashboard(DEAD, options=DashboardOptions(screen="home"))
+    app = dashboard(DEAD, options=DashboardOptions(screen="overview"))
     async with app.run_test(size=(120, 36)) as pilot:
         await click(pilot, "3 Members")
-        await see_screen(pilot, "matrix")
+        await see_screen(pilot, "members")
         await see_text(pilot, "replay stages")  # The footer is final once the incident has arrived.
-        await see_screen(pilot, "matrix")
+        await see_screen(pilot, "members")
         await click(pilot, "? help", last=True)
         await see(pilot, lambda: app.state.selection.help)
         await click(pilot, "? help", last=True)
@@ -65,7 +65,7 @@ async def test_tabs_and_footer_actions_are_buttons() -> None:
 
 @pytest.mark.wording
 async def test_the_shared_tab_opens_the_first_hidden_screen() -> None:
-    app = dashboard(DEAD, options=DashboardOptions(screen="home"))
+    app = dashboard(DEAD, options=DashboardOptions(screen="overview"))
     async with app.run_test(size=(80, 30)) as pilot:
         await click(pilot, "6-0 More")
         await see_screen(pilot, "events")
@@ -97,9 +97,9 @@ async def test_click_on_the_timeline_seeks_and_click_on_live_returns() -> None:
 @pytest.mark.slow
 @pytest.mark.wording
 async def test_wheel_selects_nodes_and_scrolls_the_log_and_help() -> None:
-    app = dashboard(DEAD, options=DashboardOptions(screen="home"))
+    app = dashboard(DEAD, options=DashboardOptions(screen="overview"))
     async with app.run_test(size=(80, 24)) as pilot:
-        await see_screen(pilot, "home")
+        await see_screen(pilot, "overview")
         await turn(pilot, 1, (10, 6))
         await see(pilot, lambda: app.state.selection.selected == "n1")
         await pilot.press("6")
@@ -131,15 +131,15 @@ async def test_wheel_selects_nodes_and_scrolls_the_log_and_help() -> None:
 
 @pytest.mark.slow
 async def test_tab_selects_a_link_enter_follows_it_and_backspace_returns() -> None:
-    app = dashboard(DEAD, options=DashboardOptions(screen="home"))
+    app = dashboard(DEAD, options=DashboardOptions(screen="overview"))
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "n4")
         await pilot.press("tab")
         await see_notice(pilot)
         await pilot.press("tab", "tab", "shift+tab", "enter")
-        await see(pilot, lambda: app.state.selection.screen != "home")
+        await see(pilot, lambda: app.state.selection.screen != "overview")
         await pilot.press("backspace")
-        await see_screen(pilot, "home")
+        await see_screen(pilot, "overview")
         await pilot.press("backspace")
         await see_text(pilot, NO_WAY_BACK)
 
@@ -157,10 +157,10 @@ async def test_escape_returns_from_a_jump_to_the_live_picture() -> None:
             if isinstance(hit.target, ScreenLink) and hit.target.at > KILLED
         )
         await pilot.click(FrameView, offset=(jump.x, jump.y))
-        await see_screen(pilot, "flow")
+        await see_screen(pilot, "messages")
         await see_text(pilot, "FROZEN")
         await pilot.press("escape")
-        await see_screen(pilot, "home")
+        await see_screen(pilot, "overview")
         await see_text(pilot, "● LIVE")
 
 
@@ -215,7 +215,7 @@ async def test_recovery_tab_selects_a_stage_and_opens_its_chart_and_its_messages
         await click(pilot, "Silent")
         await see_text(pilot, "╭ Silent")
         await pilot.press("f")
-        await see_screen(pilot, "flow")
+        await see_screen(pilot, "messages")
         await pilot.press("backspace")
         await see_text(pilot, "╭ Silent")
         await pilot.press("escape")

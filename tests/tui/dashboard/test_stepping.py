@@ -49,20 +49,20 @@ def test_small_screen_shows_the_choices_the_replicas_and_the_whole_sentence(
     for line in ("put n2 cat new", "deliver", "deliver", "drop * * *", "kill n1"):
         state = play(simulation, line)
         scene = replace(scene, stepping=StepModeView(state))
-        lines = paint_screen("flow", scene, 80, 24).lines()
+        lines = paint_screen("messages", scene, 80, 24).lines()
         text = " ".join(" ".join(line.strip("│").split()) for line in lines)
         assert state.sentence in text
         assert all(f"{m.sender} → {m.receiver}" in text for m in state.messages)
         assert all(f"│ {replica.node} " in "\n".join(lines) for replica in state.replicas)
-        wide = "\n".join(paint_screen("flow", scene, 120, 36).lines())
+        wide = "\n".join(paint_screen("messages", scene, 120, 36).lines())
         assert state.forecast in wide
         leaders = {"master", "coordinator"} & set(state.roles.values())
         assert all(role in wide and role in text for role in leaders)
-        phone = "\n".join(paint_screen("flow", scene, 64, 52).lines())
+        phone = "\n".join(paint_screen("messages", scene, 64, 52).lines())
         for title in ("Sequence", "In flight", "Replicas"):
             assert re.search(f"(?m)^╭ {title}[^╭]{{40,}}?╮$", phone), title
         for size in ((40, 12), (100, 12), (40, 30), (60, 18), (60, 20), (120, 36), (200, 60)):
-            lines = paint_screen("flow", scene, *size).lines()
+            lines = paint_screen("messages", scene, *size).lines()
             assert "STEP" in lines[1]
             if size == (60, 18):
                 assert all(row[0] in "╭│╰" for row in lines[2:-1])

@@ -99,7 +99,7 @@ def test_cast_ends_with_the_same_text_as_the_svg(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     cast, svg = tmp_path / "a.cast", tmp_path / "a.svg"
-    where = ["--at", "4", "--screen", "matrix"]
+    where = ["--at", "4", "--screen", "members"]
     assert masterless.main(["replay", str(RECORDING), "--export", str(cast), *where]) == 0
     assert masterless.main(["replay", str(RECORDING), "--export", str(svg), *where]) == 0
     head, only = map(json.loads, cast.read_text().splitlines())
@@ -108,7 +108,7 @@ def test_cast_ends_with_the_same_text_as_the_svg(
     drawn = "".join(ElementTree.parse(svg).getroot().itertext())
     shapes = dict.fromkeys(map(ord, QUARTERS))  # The SVG draws block characters as paths.
     assert plain.translate(shapes) == "".join(drawn.split()).translate(shapes)
-    assert "matrix" in capsys.readouterr().out
+    assert "members" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(
@@ -204,7 +204,7 @@ def test_an_export_that_reaches_the_frame_limit_is_reported_as_partial(
 @pytest.mark.real
 async def test_html_export_plays_every_screen_and_explains_its_terms(tmp_path: Path) -> None:
     file = tmp_path / "My lecture.html"
-    words = ["--for", "2", "--screen", "matrix", "--theme", "light"]
+    words = ["--for", "2", "--screen", "members", "--theme", "light"]
     assert masterless.main(["replay", str(RECORDING), "--export", str(file), *words]) == 0
     shown = "document.getElementById('picture')?.textContent"
     async with chromium(tmp_path) as browser:

@@ -62,4 +62,4 @@ def test_narrow_chart_names_the_start_of_a_split() -> None:
     observer = OpenObserver(
         Schedule([10, ("split", "n1", "n4"), 8, ("kill", "n2"), 3, ("heal",), 18])
     )
-    assert "split" in screen_text(observer.view, observer.now, "plots", (80, 24))
+    assert "split" in screen_text(observer.view, observer.now, "metrics", (80, 24))

@@ -80,7 +80,10 @@ def live(until: int = DEAD) -> MasterlessApp:
         return Slowly(), None
 
     return MasterlessApp(
-        begin, DashboardOptions(screen="home"), now=lambda view: min(view.at, until), environ=COLOUR
+        begin,
+        DashboardOptions(screen="overview"),
+        now=lambda view: min(view.at, until),
+        environ=COLOUR,
     )
 
 
@@ -124,7 +127,7 @@ async def test_every_screen_can_show_the_past_of_a_live_cluster() -> None:
             await pilot.press("left_square_bracket")
         assert app.displayed_scene().now == KILLED
         death = "marked n4 as dead"
-        for key, screen in (("2", "ring"), ("3", "matrix"), ("5", "recovery"), ("6", "events")):
+        for key, screen in (("2", "ring"), ("3", "members"), ("5", "recovery"), ("6", "events")):
             await pilot.press(key)
             await see_screen(pilot, screen)
             await see_text(pilot, "FROZEN")

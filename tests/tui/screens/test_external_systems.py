@@ -43,9 +43,9 @@ SIZES = [(120, 36), (80, 24)]
 Paint = Callable[[Scene, int, int], Frame]
 SENTENCES: dict[str, tuple[Paint, str]] = {
     "ring": (ring.paint, "Serf has no ring"),
-    "flow": (flow.paint, "Serf doesn't report its messages."),
+    "messages": (flow.paint, "Serf doesn't report its messages."),
     "rooms": (rooms.paint, "as each node reports itself"),
-    "plots": (plots.paint, "masterless doesn't read latencies from Serf."),
+    "metrics": (plots.paint, "masterless doesn't read latencies from Serf."),
     "key": (key.paint, "Serf has no ring"),
 }
 

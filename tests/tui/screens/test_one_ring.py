@@ -22,7 +22,7 @@ def split_scene() -> Scene:
     return SimulatedCluster(partitions=8).run("split n1,n2", 4).scene
 
 
-@pytest.mark.parametrize("tab", ["home", "ring", "flow", "recovery", "rooms"])
+@pytest.mark.parametrize("tab", ["overview", "ring", "messages", "recovery", "rooms"])
 @pytest.mark.parametrize("host", [{}, {"draws_controls": False}, {"source": ON_STAGE}])
 def test_no_tab_draws_the_circle_of_nodes(tab, host, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(panel, "draw_cluster", lambda *_: pytest.fail("the circle was drawn"))
@@ -33,7 +33,7 @@ def test_no_tab_draws_the_circle_of_nodes(tab, host, monkeypatch: pytest.MonkeyP
 
 @pytest.mark.parametrize("width", [36, 44, 55, 56, 70, 79])
 def test_a_narrow_page_has_the_ring_or_the_lifelines(width: int) -> None:
-    frame = paint_screen("home", replace(split_scene(), draws_controls=False), width, 26)
+    frame = paint_screen("overview", replace(split_scene(), draws_controls=False), width, 26)
     assert re.search("⣿|├ 4 ", "".join(frame.lines()))
 
 
@@ -41,7 +41,7 @@ def test_messages_marks_the_partition_of_a_key_that_its_trace_cuts() -> None:
     cluster, key = SimulatedCluster(background_writes=False), b"session/" * 30
     world = cluster.session.simulation.world
     world.after(0, partial(world.ask, "n1", PutRequest(key, b"v", trace=True), lambda _: None))
-    text = "".join(paint_screen("flow", cluster.run(2).scene, 200, 55).lines())
+    text = "".join(paint_screen("messages", cluster.run(2).scene, 200, 55).lines())
     assert set(re.findall(r"◆ (\d+) ", text)) == {str(partition_of(key, 64))}
 
 

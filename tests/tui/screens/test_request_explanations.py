@@ -26,7 +26,7 @@ def test_sheet_gives_a_remedy_once() -> None:
     world.run(0.3)
     view = fold(ClusterView(), [world.call(node.name, SnapshotQuery()) for node in world.live()])
     scene = Scene(view, world.now)
-    frame = paint_screen("home", scene, 200, 36)
+    frame = paint_screen("overview", scene, 200, 36)
     paint_diagnosis_sheet(frame, scene)
     assert "".join(frame.lines()).count(error_remedy("bad key")) == 1
 
@@ -36,5 +36,5 @@ def test_long_key_does_not_displace_the_outcome_from_the_summary() -> None:
     cluster.send(ManualRequest(1, "put", NodeId("n1"), b"x" * 200, b"tea"))
     scene = cluster.run(1).scene
     for size in ((40, 12), (60, 16), (80, 24)):
-        text = "".join(paint_screen("flow", scene, *size).lines())
+        text = "".join(paint_screen("messages", scene, *size).lines())
         assert "was saved" in text.partition("Summary")[2]

@@ -71,9 +71,11 @@ def test_node_that_owns_nothing_says_so_and_is_healthy() -> None:
     assert sentence in ring_text(ring_json(view, now), most_common_ring(view.nodes, now))
     for size in ((80, 24), (120, 36)):
         assert "none of the 8 partitions" in screen_text(cluster, "node", *size)
-    overview = paint_screen("home", replace(cluster.scene, selected=IDLE), 120, 36)
+    overview = paint_screen("overview", replace(cluster.scene, selected=IDLE), 120, 36)
     assert [name for name, cell in figures(overview, "│ partitions").items() if cell == "none"] == [IDLE]  # fmt: skip
-    (row,) = (row for row in screen_text(cluster, "matrix", 120, 36).split("\n") if " none " in row)
+    (row,) = (
+        row for row in screen_text(cluster, "members", 120, 36).split("\n") if " none " in row
+    )
     assert IDLE in row
 
 

@@ -56,7 +56,7 @@ def green_roles(frame: Frame) -> set[str]:
 @pytest.mark.parametrize("cause", ["silence", "closed", "route"])
 @pytest.mark.parametrize("architecture", ["masterless", "majority"])
 def test_no_screen_is_green_or_confirms_health(architecture, cause):
-    assert green_roles(paint_screen("home", connected(architecture), 120, 36))
+    assert green_roles(paint_screen("overview", connected(architecture), 120, 36))
     scene = disconnected(architecture, cause)
     for screen in PAINTERS:
         for size in ((120, 36), (80, 24), (40, 12)):
@@ -65,7 +65,7 @@ def test_no_screen_is_green_or_confirms_health(architecture, cause):
     assert all(claim.mark != "yes" for claim in check_guarantees(scene))
 
 
-@pytest.mark.parametrize("screen", ["home", "recovery"])
+@pytest.mark.parametrize("screen", ["overview", "recovery"])
 def test_running_stage_lasts_only_until_the_last_report(screen):
     observer = LateObserver(Schedule([("pause", "n3"), 0.7]))
     view = observer.dashboard()
@@ -82,4 +82,4 @@ def test_overview_shows_a_step(cause, size):
     scene = disconnected("masterless", cause)
     (alarm,) = assess_health(scene.view, scene.now).alarms
     assert alarm.next_step
-    assert alarm.next_step[1:30] in "".join(paint_screen("home", scene, *size).lines())
+    assert alarm.next_step[1:30] in "".join(paint_screen("overview", scene, *size).lines())

@@ -183,7 +183,7 @@ async def test_a_dead_node_gets_a_next_step(architecture) -> None:
     assert any("empty data directory" in step for step in replacement)
     assert any("forget" in step for step in replacement) == (architecture == "masterless")
     shown = "A second master" if architecture == "failover" else "network of n4 (10.0.0.4:7000)"
-    assert shown in screen_text(scene, "home", 80, 24)
+    assert shown in screen_text(scene, "overview", 80, 24)
 
 
 @pytest.mark.slow
@@ -239,7 +239,7 @@ def test_the_history_ends_where_the_stream_begins() -> None:
 async def test_a_detection_that_the_history_lacks_is_not_measured() -> None:
     attachment = attach_after("kill")
     measured, unmeasured = await attachment.scene(), await attachment.scene(attachment.now)
-    for screen in ("home", "recovery"):
+    for screen in ("overview", "recovery"):
         assert "not measured" not in screen_text(measured, screen)
         assert "not measured" in screen_text(unmeasured, screen, 160)
         assert " 0 ms" not in screen_text(unmeasured, screen)
@@ -254,7 +254,7 @@ async def test_the_overview_shows_the_first_step_of_status(fault, size) -> None:
     scene = await attach_after(fault).scene()
     report = build_status(scene.view, scene.now)
     assert report.advice[0] in status_text(report)
-    rows = screen_text(scene, "home", *size).splitlines()
+    rows = screen_text(scene, "overview", *size).splitlines()
     panel = " ".join(row.split("│")[-2] for row in rows if row.count("│") >= 2)
     forms = report.advice[0], *advice_steps(scene.view, scene.now)[0].shorter
     assert any("".join(form.split()) in "".join(panel.split()) for form in forms)

@@ -42,7 +42,7 @@ simulator's state.
 """
 KEY_PRESS_CHANCE: Final = 0.04
 PAINT_CHANCE: Final = 0.12
-PAINTED: Final[tuple[ScreenName, ...]] = ("home", "ring", "recovery")
+PAINTED: Final[tuple[ScreenName, ...]] = ("overview", "ring", "recovery")
 MISSING_REPLICAS: Final = [("replicas-reduced", f"{n}-missing") for n in ("one", "several")]
 Faults = Iterator[str]
 
@@ -272,7 +272,7 @@ def footer_keys(run: Run, scene: Scene) -> Faults:
     """
     offers = [
         offer
-        for offer in footer_actions(scene, "home")
+        for offer in footer_actions(scene, "overview")
         if BY_ACTION[offer.actions[0]].injects_fault
         and (scene.selected or offer.actions[0] == "undo")
     ]

@@ -143,7 +143,7 @@ def state_in_rows_and_pictures(out: Outputs) -> Contradictions:
                 yield f"{name} is {label}, but {tab} says {word}"
             if word == label and look is not None and label != "alive":
                 looks[name].add(look)
-            if tab.startswith("home") and word in (label, *_causes(out.view, name)):
+            if tab.startswith("overview") and word in (label, *_causes(out.view, name)):
                 unmarked.discard(name)
     for name, found in looks.items():
         if len(found) > 1:
@@ -158,7 +158,7 @@ def symbols_before_names(out: Outputs) -> Contradictions:
     The story of Messages is in the past, so a node that took part in it can have no symbol.
     """
     states = node_states(out.view, out.now)
-    frames = {tab: frame for tab, frame in out.tabs.items() if tab.startswith(("flow", "key"))}
+    frames = {tab: frame for tab, frame in out.tabs.items() if tab.startswith(("messages", "key"))}
     if out.json["architecture"] is not None:
         frames["step mode"] = out.step_mode
     for tab, frame in frames.items():
@@ -229,7 +229,7 @@ def leading_problem(out: Outputs) -> Contradictions:
     assert _identity(health.alarms[0]) == (worst["word"], worst["subcode"], tuple(worst["nodes"]))
     lines = {"status": verdict(out.view, out.now)}
     for tab, banner in out.banners.items():
-        show_rooms = not tab.startswith("home") or out.view.load is None
+        show_rooms = not tab.startswith("overview") or out.view.load is None
         line = brief_verdict(out.view, out.now, banner.room, show_rooms=show_rooms)
         lines[f"the banner of {tab}"] = line
         if not banner.text.startswith(line.text_for_width(banner.room)):
@@ -270,7 +270,7 @@ def step_in_recovery(out: Outputs) -> Contradictions:
         return
     steps = [step for step in (worst.next_step, worst.first_step, worst.short_step) if step]
     for tab, frame in out.tabs.items():
-        if tab.startswith(("home", "recovery")):
+        if tab.startswith(("overview", "recovery")):
             text = " ".join(line.strip("│ ") for line in frame.lines())
             if f"{worst.next_step}.".lower() in _operator_steps(frame).lower():
                 continue

@@ -61,13 +61,13 @@ def painted_figures(scene: Scene, size: tuple[int, int]) -> Iterator[Painted]:
         for source, quantity, pattern in _PATTERNS:
             for match in re.finditer(pattern, text):
                 yield Painted(screen, source, quantity, _value(*match.groups()))
-    source = CLIENTS if "clients' writes" in texts["plots"] else ALL
-    for word, number in re.findall(rf" (saved|served|failed) {_NUMBER} +│", texts["plots"]):
-        yield Painted("plots", source, word, _value(number))
+    source = CLIENTS if "clients' writes" in texts["metrics"] else ALL
+    for word, number in re.findall(rf" (saved|served|failed) {_NUMBER} +│", texts["metrics"]):
+        yield Painted("metrics", source, word, _value(number))
     for label in ("ops/s", "hints"):
-        for name, value in row_of_columns(texts["home"], label).items():
-            yield Painted("home", name, _NODE_LABELS[label], value)
-    yield from _members_table(texts["matrix"])
+        for name, value in row_of_columns(texts["overview"], label).items():
+            yield Painted("overview", name, _NODE_LABELS[label], value)
+    yield from _members_table(texts["members"])
     for name in scene.view.nodes:
         text = "\n".join(paint_screen("node", replace(scene, selected=name), *size).lines())
         for label, quantity in _NODE_LABELS.items():
@@ -97,7 +97,7 @@ def _members_table(text: str) -> Iterator[Painted]:
     for row in re.finditer(r"(?m)^│.(n\d) .*", text[header.end() :]):
         for label, end in ends.items():
             if cell := re.search(f"{_NUMBER}$", row[0][:end]):
-                yield Painted("matrix", row[1], _NODE_LABELS.get(label, "ops"), _value(cell[0]))
+                yield Painted("members", row[1], _NODE_LABELS.get(label, "ops"), _value(cell[0]))
 
 
 def end_of_last_second(now: int) -> int:

@@ -29,10 +29,10 @@ def incident_in_headlines(out: Outputs) -> Iterator[str]:
     recovery = _RECOVERY.search(_text(out, "recovery"))
     if recovery is None:
         return
-    listed = _MESSAGES.search(_text(out, "flow"))
+    listed = _MESSAGES.search(_text(out, "messages"))
     if listed is not None and listed[1] != recovery[1]:
         yield f"Recovery describes {recovery[1]!r}, but Messages lists {listed[1]!r}"
-    strip = re.search(rf"╭ 5 Recovery .*─ ({_FAULT}) [\d.]+ \w+ ago", _text(out, "home"))
+    strip = re.search(rf"╭ 5 Recovery .*─ ({_FAULT}) [\d.]+ \w+ ago", _text(out, "overview"))
     words = set(recovery[1].split())
     if strip is not None and not words <= set(strip[1].replace(",", "").split()):
         yield f"Recovery describes {recovery[1]!r}, but the Overview {strip[1]!r}"

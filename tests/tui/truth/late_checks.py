@@ -75,7 +75,7 @@ def screen_text(view: ClusterView, now: int, screen: str, size=(120, 36)) -> str
 
 
 def screen_errors(observer: LateObserver, view: ClusterView) -> Iterator[str]:
-    for screen in ("home", "recovery", "events") if observer.declared_dead() else ():
+    for screen in ("overview", "recovery", "events") if observer.declared_dead() else ():
         text = screen_text(view, observer.now, screen)
         for claim in ("Nothing has failed", "No events yet", "all up"):
             if claim in text:

@@ -37,7 +37,7 @@ Observer = Literal["demo", "inspect", "inspect of the demo"]
 LATE_MAX_US: Final = 10 * SECOND
 _OVERLOAD_S: Final = 6
 """Seconds after which other nodes are late."""
-_SCREENS: Final = ("home", "recovery", "ring")
+_SCREENS: Final = ("overview", "recovery", "ring")
 _NODES: Final = r"(?P<nodes>\bn\d+(?:(?:, | and )n\d+)*)"
 _NO_STATEMENT: Final = re.compile(
     r"(recovery|failover|rooms?) (is|are) running|keeps running|[Aa] running (node|peer|suspect)"

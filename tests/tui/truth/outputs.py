@@ -119,7 +119,7 @@ class Outputs:
     @cached_property
     def step_mode(self) -> Frame:
         scene = replace(self.scene, stepping=StepModeView(StepState(0, "")))
-        return paint_screen("flow", scene, *SIZES[0])
+        return paint_screen("messages", scene, *SIZES[0])
 
     @cached_property
     def report(self) -> list[str]:

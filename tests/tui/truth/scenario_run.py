@@ -53,11 +53,11 @@ class Observation:
 
     @cached_property
     def overview(self) -> Frame:
-        return paint_screen("home", self.scene, 120, 36)
+        return paint_screen("overview", self.scene, 120, 36)
 
     @cached_property
     def narrow_overview(self) -> Frame:
-        return paint_screen("home", self.scene, 80, 24)
+        return paint_screen("overview", self.scene, 80, 24)
 
     @cached_property
     def verdict(self) -> str:

@@ -158,18 +158,18 @@ def _with_nodes(
     return Scenario(steps, nodes=nodes, architecture=architecture, seed=seed, partitions=16)
 
 
-_KILL_AND_SPLIT: Final = ("kill n3", 4, "partition n1,n2", 13)
+_KILL_AND_SPLIT: Final = ("kill n3", 4, "split n1,n2", 13)
 EXAMPLES: Final = {
     "two-kills": Scenario(("kill n2", "kill n3", 12, "start n2", 5)),
     "kill-and-split": Scenario(_KILL_AND_SPLIT),
-    "join-in-split": Scenario(("partition n1,n2", 4, "add", 5)),
+    "join-in-split": Scenario(("split n1,n2", 4, "add", 5)),
     "three-nodes": Scenario(("kill n3", 5, "kill n2", 5, "kill n1", 3), nodes=3),
     "packet-loss": Scenario(("lose 40%", 14)),
-    "twelve-nodes": Scenario(("kill n10", "partition n1,n2,n11,n12", 5), nodes=12),
+    "twelve-nodes": Scenario(("kill n10", "split n1,n2,n11,n12", 5), nodes=12),
     "one-replica": Scenario(("kill n4", 20), replicas=1),
     "five-replicas": Scenario(("kill n4", "kill n5", 5), replicas=5),
     "two-workers": Scenario(("kill n2", "kill n3", 10), architecture="primary", partitions=16),
-    "two-masters": Scenario(("partition n1,n2", 6, "reconnect", 14), architecture="failover"),
+    "two-masters": Scenario(("split n1,n2", 6, "reconnect", 14), architecture="failover"),
     "no-majority": Scenario((*_KILL_AND_SPLIT, "reconnect", 6), architecture="majority"),
     "only-master": Scenario(("kill n1", 5), architecture="single"),
     "every-disk": Scenario(
@@ -191,20 +191,20 @@ EXAMPLES: Final = {
         ("pause n7", 1, "pause n6", 1, "leave n3", 4, 8), nodes=9, seed=616
     ),
     "late-discard": Scenario(
-        ("partition n3,n2", 4, "slow n2 1500ms", 14, "heal", 1, "slow n2 nothing", 7),
+        ("split n3,n2", 4, "slow n2 1500ms", 14, "heal", 1, "slow n2 nothing", 7),
         nodes=4,
         architecture="failover",
         seed=609,
         partitions=16,
     ),
     "two-rejecting-sides": Scenario(
-        ("isolate n3", 3, "partition n2", 6), nodes=3, architecture="single", partitions=8
+        ("isolate n3", 3, "split n2", 6), nodes=3, architecture="single", partitions=8
     ),
     "two-masters-and-a-third-side": Scenario(
-        ("partition n1,n2", "isolate n5", 6), architecture="failover", partitions=8
+        ("split n1,n2", "isolate n5", 6), architecture="failover", partitions=8
     ),
-    "cut-inside-a-side": Scenario(("partition n1,n2", "cut n3,n4", 8), partitions=16),
+    "cut-inside-a-side": Scenario(("split n1,n2", "cut n3,n4", 8), partitions=16),
     "wiped-in-split": Scenario(
-        ("partition n1", "wipe n1", 5, "start n1", 6), architecture="single", partitions=16
+        ("split n1", "wipe n1", 5, "start n1", 6), architecture="single", partitions=16
     ),
 }

@@ -76,7 +76,7 @@ def test_every_output_reports_the_discarded_writes(waited_s, facts_max) -> None:
     observer.play([("heal",), waited_s])
     assert len(lost_keys(observer, "n2", "n3")) == 2
     assert assess_health(observer.dashboard(), observer.now).state == "DATA LOSS"
-    diagnosis = screen_text(observer, "home").partition("Diagnosis")[2]
+    diagnosis = screen_text(observer, "overview").partition("Diagnosis")[2]
     assert "discarded" in diagnosis
     assert "--accept-loss" in diagnosis
     assert "discarded" in screen_text(observer, "events")
@@ -116,7 +116,7 @@ def test_a_crash_loop_is_a_notice_beside_a_healthy_verdict() -> None:
     (notice,) = notices
     assert re.findall(r"\b\d+", notice.text)[:2] == ["4", str((starts[-1] - starts[0]) // SECOND)]
     assert notice.text in report.verdict
-    assert notice.text in screen_text(observer, "home")
+    assert notice.text in screen_text(observer, "overview")
 
 
 def test_failures_that_have_ended_are_not_reported_as_present() -> None:

@@ -104,7 +104,7 @@ async def test_the_overview_stays_true_for_five_minutes_of_play(seed: int) -> No
     async with user.app.run_test(size=(120, 36)) as pilot:
         async for _ in user.play(pilot):
             scene = user.app.displayed_scene()
-            text = "\n".join(paint_screen("home", scene, 120, 36).lines())
+            text = "\n".join(paint_screen("overview", scene, 120, 36).lines())
             for error in (*incident_errors(user, text), *writes.errors(scene, text)):
                 errors.setdefault(error, f"{error}, after {user.actions}:\n{text}")
     if errors:

@@ -141,10 +141,10 @@ def check_past_writes(judge: FigureJudge) -> None:
 def test_every_figure_is_true_and_equal_on_every_tab() -> None:
     checked = check_figures(cluster_of())
     assert {each.screen for each in checked} >= {
-        "home",
-        "matrix",
+        "overview",
+        "members",
         "recovery",
-        "plots",
+        "metrics",
         "node",
         "status",
     }
@@ -245,8 +245,8 @@ def test_invalid_requests_are_no_outage() -> None:
 @pytest.mark.wording
 def test_metrics_marks_an_observed_death_and_return() -> None:
     cluster = cluster_of(inspected).run("kill n4", 6)
-    assert "on 3 of 4 nodes" in "".join(paint_screen("plots", cluster.scene, 80, 24).lines())
-    lines = paint_screen("plots", cluster.run("start n4", 3).scene, 120, 36).lines()
+    assert "on 3 of 4 nodes" in "".join(paint_screen("metrics", cluster.scene, 80, 24).lines())
+    lines = paint_screen("metrics", cluster.run("start n4", 3).scene, 120, 36).lines()
     assert re.search("n4 dead.*n4 back", lines[3])
 
 
@@ -288,7 +288,7 @@ def test_hint_counts_in_sentences_are_those_of_the_running_nodes() -> None:
         (("start n1", "resume n2", 3, "split n4", 4), "n1 n2 n3 n4"),
     ):
         scene = cluster.run(*commands).scene
-        pages = [(tab, scene) for tab in ("home", "ring", "recovery")]
+        pages = [(tab, scene) for tab in ("overview", "ring", "recovery")]
         pages += [("node", replace(scene, selected=name)) for name in ("n1", "n3")]
         text = "│".join(line for page in pages for line in paint_screen(*page, 160, 45).lines())
         for pattern in HINT_SENTENCES:
@@ -306,7 +306,7 @@ def test_hint_counts_in_sentences_are_those_of_the_running_nodes() -> None:
 def test_a_narrow_ring_legend_says_what_it_counts() -> None:
     cluster = cluster_of()
     for problems, name in enumerate(("n1", "n2"), 1):
-        lines = paint_screen("home", cluster.run(f"kill {name}", 2).scene, 80, 24).lines()
+        lines = paint_screen("overview", cluster.run(f"kill {name}", 2).scene, 80, 24).lines()
         panel = "\n".join(line[:24] for line in lines[3:])
         assert len(re.findall(r"\d (?:have|are|need|lack) ", panel)) == problems
         assert "partitions" in panel.lower()
@@ -316,7 +316,7 @@ def test_a_narrow_ring_legend_says_what_it_counts() -> None:
 def test_inspected_overview_has_each_nodes_failures_and_latency(size: tuple[int, int]) -> None:
     cluster = cluster_of(inspected)
     cluster.run("split n4", 4)
-    text = "\n".join(paint_screen("home", cluster.scene, *size).lines())
+    text = "\n".join(paint_screen("overview", cluster.scene, *size).lines())
     failures = row_of_columns(re.sub(r" of \d+", lambda m: " " * len(m[0]), text), "failed/10s")
     assert failures.keys() == cluster.scene.view.nodes.keys()
     assert failures["n4"] > 0
@@ -328,7 +328,7 @@ def test_inspected_overview_has_each_nodes_failures_and_latency(size: tuple[int,
     assert latencies.keys() == failures.keys()
     judge = FigureJudge(cluster.ledger, cluster.scene)
     for name, ms in latencies.items():
-        low, high = judge.true_range(Painted("home", name, "ops p99", ms))
+        low, high = judge.true_range(Painted("overview", name, "ops p99", ms))
         assert low <= ms <= high
 
 
@@ -337,7 +337,7 @@ def test_the_row_p99_covers_the_request_that_is_drawn_below_it() -> None:
     cluster = InspectedCluster(answers_per_s=3, profile="lan").run(12)
     for _ in range(40):
         scene = cluster.run(1).scene
-        frame = paint_screen("home", scene, 120, 36)
+        frame = paint_screen("overview", scene, 120, 36)
         (drawn_ms,) = re.findall(r" of \S+ \(([\d.]+) ms\)", "\n".join(frame.lines()))
         row = row_of_columns("\n".join(frame.lines()), "p99")
         assert row[retained_traces(scene).playing.about] >= float(drawn_ms)

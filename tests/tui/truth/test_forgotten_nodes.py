@@ -45,7 +45,7 @@ def test_advice_blames_the_forget_and_not_the_network() -> None:
     advice = operator_advice(observer.status(), observer.now)[0]
     assert advice.startswith("n1 and n2 have forgotten n3, n4 and n5")
     assert "firewall" not in advice
-    frame = paint_screen("home", Scene(observer.dashboard(3), observer.now), 120, 36)
+    frame = paint_screen("overview", Scene(observer.dashboard(3), observer.now), 120, 36)
     assert "exchange their writes" not in "\n".join(frame.lines())
 
 

@@ -67,15 +67,15 @@ def test_fork_follows_a_split_and_stays_until_the_next_fault() -> None:
     for number in range(2 * RECORDS_MAX):
         cluster.write("n3", f"v{number}").run(1)
     assert judged_values(cluster) == ["old", "a", "b", "a / b", "v0"]
-    assert "Press 9" not in text_of(cluster.scene, "home")
+    assert "Press 9" not in text_of(cluster.scene, "overview")
     assert not judged_values(cluster.run("slow n2 5ms"))
 
 
 def test_overview_points_to_the_fork_where_keys_work() -> None:
     scene = resolved().scene
-    assert all("Press 9" in text_of(scene, "home", size) for size in SIZES)
-    assert "Press 9" not in text_of(replace(scene, exported=True), "home")
-    assert "Press 9" not in text_of(replace(scene, is_lesson=True), "home")
+    assert all("Press 9" in text_of(scene, "overview", size) for size in SIZES)
+    assert "Press 9" not in text_of(replace(scene, exported=True), "overview")
+    assert "Press 9" not in text_of(replace(scene, is_lesson=True), "overview")
 
 
 @pytest.mark.parametrize("key", ["cart", "other"])
@@ -108,7 +108,7 @@ def test_deletion_or_duplicate_that_reads_omit_gives_way(value: str | None) -> N
     cluster = divided(left=value)
     assert not judged_values(cluster)
     assert not judged_values(cluster.run("heal", 4))
-    assert "Press 9" not in text_of(cluster.scene, "home")
+    assert "Press 9" not in text_of(cluster.scene, "overview")
 
 
 def test_deletion_can_resolve_the_conflict() -> None:

@@ -58,7 +58,7 @@ def check_read(run: ReaderRun) -> tuple[set[tuple[str, ...]], tuple[str, ...]]:
     got = values_of(call.response.versions)
     assert tuple(sorted(response.meaning.values)) == got
     for size in (120, 36), (80, 24):
-        text = "\n".join(paint_screen("home", scene, *size).lines())
+        text = "\n".join(paint_screen("overview", scene, *size).lines())
         arrows = [line for line in text.partition("4 Messages ")[2].splitlines() if "╌" in line]
         for values in *drawn.values(), got:
             assert any(set(values) <= set(re.findall(r"[\w+]+", row)) for row in arrows), text

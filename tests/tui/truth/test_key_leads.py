@@ -68,7 +68,7 @@ def test_note_about_the_hints_agrees_with_the_disks(answers_per_s: int, size) ->
     cluster = SimulatedCluster(profile="interactive", answers_per_s=answers_per_s).run("kill n2")
     for number in range(0 if answers_per_s else 30):  # The user is no other client.
         cluster.send(ManualRequest(number, "put", NodeId("n1"), b"key%d" % number, b"tea"))
-    text = "".join(paint_screen("home", cluster.run(10).scene, *size).lines())
+    text = "".join(paint_screen("overview", cluster.run(10).scene, *size).lines())
     hosts = cluster.session.simulation.world.hosts.values()
     keys = [key for host in hosts for _, _, key, _ in host.disk.hints()]
     assert len(keys) > 10
@@ -76,7 +76,7 @@ def test_note_about_the_hints_agrees_with_the_disks(answers_per_s: int, size) ->
     assert ("Other clients cause most hints." in text) == is_background == bool(answers_per_s)
 
 
-def banner(scene: Scene, screen: ScreenName = "home", width: int = 120) -> str:
+def banner(scene: Scene, screen: ScreenName = "overview", width: int = 120) -> str:
     frame = Frame(width, 2)
     paint_health_summary(frame, scene, screen, None, "")
     return frame.lines()[1]

@@ -73,7 +73,7 @@ def test_a_failure_that_has_left_the_history_is_called_older(size) -> None:
     assert not view.incidents
     assert observer.stopped_at["n3"] < view.history_begins_at < observer.now - SECOND
     age = duration(observer.now - view.history_begins_at)
-    for screen in ("home", "recovery", "events"):
+    for screen in ("overview", "recovery", "events"):
         text = screen_text(view, observer.now, screen, size)
         assert re.search(rf"n3 .*history.*{age} ago", text), text
         assert "✓ idle" not in text

@@ -17,7 +17,7 @@ from tui.status.stories.story_selection import displayed_trace, select_adjacent_
 
 pytestmark = pytest.mark.wording
 
-TABS = "home", "ring", "matrix", "flow", "rooms", "key"
+TABS = "overview", "ring", "members", "messages", "rooms", "key"
 SIZES = (80, 24), (120, 36), (200, 55)
 DEMO = {"partitions": 8, "profile": "interactive"}
 RUNS = {
@@ -52,7 +52,7 @@ def test_the_numbers_of_other_stories_are_true() -> None:
     for _ in range(10):
         selection = select_adjacent_trace(scene.view, scene.now, scene.story_selection, 1)
         scene = replace(scene, story_selection=selection)
-        for panel in panels(paint_screen("flow", scene, 120, 36)):
+        for panel in panels(paint_screen("messages", scene, 120, 36)):
             assert not list(NumberJudge(cluster, scene).faults(panel))
 
 
@@ -80,14 +80,14 @@ def test_the_numbers_of_each_step_are_true(true_scale: bool) -> None:
         story = select_adjacent_trace(scene.view, scene.now, story, 1)
         for step in displayed_trace(scene.view, scene.now, story).steps:
             selection = replace(story, step=step.id, true_scale=true_scale)
-            faults |= faults_on(cluster, replace(scene, story_selection=selection), "flow")
+            faults |= faults_on(cluster, replace(scene, story_selection=selection), "messages")
     assert not faults, "\n".join(sorted(faults))
 
 
 def test_the_numbers_of_a_grouped_matrix_are_true() -> None:
     cluster = WatchedCluster(18, rooms=0, answers_per_s=0, **DEMO).run("kill n4", 2)
     judge = NumberJudge(cluster, cluster.scene)
-    matrix, *others = panels(paint_screen("matrix", cluster.scene, 80, 24))
+    matrix, *others = panels(paint_screen("members", cluster.scene, 80, 24))
     assert not [fault for panel in (matrix, *others) for fault in judge.faults(panel)]
     assert any(judge.faults(matrix.replace("1 node per", "2 nodes per")))
 
@@ -106,7 +106,7 @@ def test_the_progress_of_a_transfer_is_true() -> None:
         }
         for tab, pattern in (
             ("ring", r"│ n5 \D+(\d+) of (\d+)"),
-            ("home", r"n5 ▇*▒+ +(\d+)/(\d+)"),
+            ("overview", r"n5 ▇*▒+ +(\d+)/(\d+)"),
         ):
             text = "\n".join(paint_screen(tab, cluster.scene, 200, 55).lines())
             for done, total in re.findall(pattern, text):
@@ -116,7 +116,7 @@ def test_the_progress_of_a_transfer_is_true() -> None:
             for count in re.findall(r"n5 is receiving (\d+)", text):
                 assert int(count) in pending
                 seen.add("note")
-    assert seen == {"ring", "home", "note"}
+    assert seen == {"ring", "overview", "note"}
 
 
 def test_a_wrong_number_and_a_new_figure_are_faults() -> None:

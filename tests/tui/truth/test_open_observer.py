@@ -53,7 +53,7 @@ def test_open_dashboard_agrees_after_many_schedules(first_seed: int) -> None:
 def test_cut_ends_when_its_process_exits(exit_: str) -> None:
     steps = [("split", "n1", "n4"), 14, (exit_, "n2"), 1, ("heal",)]
     observer = assert_agrees_with_fresh_dashboard(Schedule(steps))
-    assert "cut to" not in screen_text(observer.view, observer.now, "home")
+    assert "cut to" not in screen_text(observer.view, observer.now, "overview")
     assert not observer.view.nodes[NodeId("n2")].active_faults
 
 

@@ -41,7 +41,7 @@ def assert_story_is_true(story: str, nodes: int, **options: int) -> None:
         if story == "split":  # Each side removes the other, which isn't shown as a move.
             before = true_ownership(cluster)
         for size in (*SIZES, *SIZES_WITH_TABLE):
-            frame = paint_screen("home", scene, *size)
+            frame = paint_screen("overview", scene, *size)
             ring = panel_text(frame, "2 Ring")
             faults = [*bar_faults(cluster, ring, before), *key_row_faults(cluster, ring)]
             if size in SIZES_WITH_TABLE:
@@ -63,7 +63,7 @@ def test_bars_and_rows_of_other_clusters_are_true(story, nodes, partitions, repl
 
 def test_the_judges_reject_a_picture_of_an_earlier_ring() -> None:
     cluster = WatchedCluster(5, rooms=0, answers_per_s=0, partitions=64).run(5)
-    frame = paint_screen("home", replace(cluster.scene, colour=False), 160, 45)
+    frame = paint_screen("overview", replace(cluster.scene, colour=False), 160, 45)
     ring = panel_text(frame, "2 Ring")
     cluster.run("drain n4", 3)
     assert any(bar_faults(cluster, ring, true_ownership(cluster)))

@@ -32,7 +32,7 @@ def restarts(*names: str) -> list[Step]:
 
 
 def overview(scene: Scene) -> str:
-    return "\n".join(paint_screen("home", scene, 120, 36).lines())
+    return "\n".join(paint_screen("overview", scene, 120, 36).lines())
 
 
 def test_node_that_knows_only_former_processes_of_its_peers_is_a_side() -> None:

@@ -189,7 +189,7 @@ def test_overview_gives_the_same_bounds(mark: str, steps: tuple, phrases: tuple)
     marked = replace(whole, **{mark: True})
     for each in (whole, marked):
         view = replace(scene.view, incidents=(each,))
-        frame = paint_screen("home", replace(scene, view=view), 200, 55)
+        frame = paint_screen("overview", replace(scene, view=view), 200, 55)
         for phrase in phrases:
             assert (phrase in "\n".join(frame.lines())) == (each is marked), phrase
 

@@ -63,8 +63,8 @@ def test_frames_of_a_long_fault_are_true(
         pytest.param(1, 20, {1: "kill n4"}, id="only-replica"),
         pytest.param(2, 18, {1: "kill n4", 3: "kill n5", 15: "start n4"}, id="both-replicas"),
         pytest.param(2, 22, {1: "kill n4", 12: "kill n5"}, id="rebuilt-in-time"),
-        pytest.param(3, 36, {1: "partition n1,n2", 8: "add", 13: "kill n4", 27: "partition n1,n3"}, id="kill-in-split"),
-        pytest.param(3, 14, {1: "partition n1,n2", 6: "reconnect", 12: "cut n1,>,n2"}, id="cut-after-split"),
+        pytest.param(3, 36, {1: "split n1,n2", 8: "add", 13: "kill n4", 27: "split n1,n3"}, id="kill-in-split"),
+        pytest.param(3, 14, {1: "split n1,n2", 6: "reconnect", 12: "cut n1,>,n2"}, id="cut-after-split"),
     ],
 )  # fmt: skip
 def test_frames_of_combined_faults_are_true(
@@ -85,7 +85,7 @@ def test_heal_key_heals_a_cut_that_the_dashboard_did_not_make() -> None:
     next(scenes)
     run.simulation.apply_action(parse_fault("pause n3"))
     scene = next(scene for scene in scenes if run.elapsed_s > 1)
-    (label,) = (a.labels[0] for a in footer_actions(scene, "home") if a.actions == ("undo",))
+    (label,) = (a.labels[0] for a in footer_actions(scene, "overview") if a.actions == ("undo",))
     assert label == "heal"
     assert not list(press(run, scene, "undo", label))
 
@@ -128,7 +128,7 @@ def test_node_added_during_a_split_joins_one_side() -> None:
     run = Run(Setup(1, 5, duration_us=9 * SECOND, rooms=0, answers_per_s=0))
     for scene in takewhile(lambda _: run.elapsed_s < 9, run.scenes()):
         if run.elapsed_s == 0.5:
-            run.simulation.apply_action(parse_fault("partition n1,n2"))
+            run.simulation.apply_action(parse_fault("split n1,n2"))
         elif run.elapsed_s == 5:
             run.simulation.apply_action(parse_fault("add"))
         elif run.elapsed_s > 5:
@@ -142,7 +142,7 @@ def test_node_added_during_a_split_joins_one_side() -> None:
 def test_killed_master_of_one_side_needs_a_failover() -> None:
     run = Run(Setup(1, 5, "calm", 10 * SECOND, 0, "failover", answers_per_s=0))
     scenes = run.scenes()
-    for fault, until_s in (parse_fault("partition n1,n2"), 7), (parse_fault("kill n1"), 9):
+    for fault, until_s in (parse_fault("split n1,n2"), 7), (parse_fault("kill n1"), 9):
         next(scenes)
         run.simulation.apply_action(fault)
         scene = next(scene for scene in scenes if run.elapsed_s >= until_s)

@@ -65,5 +65,5 @@ def _without_hints(fact: Fact) -> Fact:
 def test_strip_names_its_node_while_another_node_might_need_the_stage() -> None:
     run = ScenarioRun(Scenario(("pause n2", "kill n3", 2, "start n3", 1), partitions=8))
     *_, scene = run.scenes()
-    text = "\n".join(paint_screen("home", scene, 120, 36).lines())
+    text = "\n".join(paint_screen("overview", scene, 120, 36).lines())
     assert re.search("not (needed )?for n3", text)

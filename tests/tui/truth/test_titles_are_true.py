@@ -19,7 +19,9 @@ def test_only_a_node_behind_a_cut_link_is_across_the_split(steps: tuple, subject
     detection = selection.kept.detection
     assert detection.about == subject
     scene = replace(cluster.scene, story_selection=replace(selection, story=detection))
-    (title,) = (line for line in paint_screen("flow", scene, 120, 36).lines() if "Sequence" in line)
+    (title,) = (
+        line for line in paint_screen("messages", scene, 120, 36).lines() if "Sequence" in line
+    )
     assert (f"{subject} across the split" in title) == cluster.tap.world.network.is_cut(
         "n1", subject
     )

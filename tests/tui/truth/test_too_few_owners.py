@@ -29,7 +29,7 @@ def test_every_view_says_2_of_3_after_a_removal(opened_s: int, facts_max: int) -
         assert assess_health(view, observer.now).state == "DEGRADED"
         assert "2 of 3 replicas" in verdict(view, observer.now).full_text
         for size in ((120, 36), (80, 24)):
-            text = "\n".join(paint_screen("home", Scene(view, observer.now), *size).lines())
+            text = "\n".join(paint_screen("overview", Scene(view, observer.now), *size).lines())
             assert "2 of 3 replicas" in text.partition("╭ 5 Recovery")[2], text
             assert "✓ Converged" not in text
 

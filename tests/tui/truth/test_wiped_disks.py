@@ -47,7 +47,7 @@ def screen_text(name: ScreenName, scene: Scene) -> str:
 @pytest.mark.parametrize(
     "steps",
     [
-        ("wipe n3", 1, "partition n1,n2", 5, "start n3", 2, "reconnect", 3),
+        ("wipe n3", 1, "split n1,n2", 5, "start n3", 2, "reconnect", 3),
         (*WIPE, "kill n2", 1, "start n2", 3, "kill n3", 1, "start n3", 3),
     ],
 )
@@ -63,7 +63,7 @@ def test_only_the_wipe_is_blamed_for_the_missing_data(steps: tuple[str | int, ..
         assert "recovered" not in text
 
 
-@pytest.mark.parametrize("name", ["home", "events", "recovery"])
+@pytest.mark.parametrize("name", ["overview", "events", "recovery"])
 def test_wipe_is_not_called_a_kill(name: ScreenName) -> None:
     text = screen_text(name, play(*WIPE).scene)
     assert "wiped" in text

@@ -86,14 +86,14 @@ def check_export_options(args: argparse.Namespace) -> None:
 
 
 SCREENS: Final = (
-    "home",
+    "overview",
     "ring",
-    "matrix",
-    "flow",
+    "members",
+    "messages",
     "recovery",
     "events",
     "rooms",
-    "plots",
+    "metrics",
     "node",
     "key",
 )
@@ -144,7 +144,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> ExitStat
         raise CommandError(
             f"unknown node {args.select}. Choose from: {', '.join(view.nodes)}", EXIT_USAGE
         )
-    screen = args.screen or "home"
+    screen = args.screen or "overview"
     width, height = args.size or (110, 34)
     appearance = appearance_from_args(args, query_terminal=False)
     options = ExportOptions(

@@ -75,11 +75,6 @@ def add_fault_commands(commands: Commands) -> None:
         add_node_address_option(sub)
         sub.set_defaults(run=prompt_fault_command, verb=verb)
     _add_node_faults(verbs)
-    summary = "Do the same as split, under its earlier name"
-    sub = verbs.add_parser("partition", help=summary, description=f"{summary}.")
-    sub.add_argument("side", metavar="NODE,NODE…", help="Nodes on one side of the network split")
-    add_node_address_option(sub)
-    sub.set_defaults(run=partition_command)
 
 
 def _add_node_faults(verbs: Any) -> None:
@@ -146,21 +141,13 @@ def fault_command(args: argparse.Namespace) -> ExitStatus:
     return print_result(lines)
 
 
-def partition_command(args: argparse.Namespace) -> ExitStatus:
-    return _inject_prompt_fault(args, f"partition {args.side}")  # verbatim
-
-
 def prompt_fault_command(args: argparse.Namespace) -> ExitStatus:
-    return _inject_prompt_fault(args, " ".join((args.verb, *args.words)))
-
-
-def _inject_prompt_fault(args: argparse.Namespace, text: str) -> ExitStatus:
     """Inject a fault that is written as at the dashboard's prompt."""
     from cluster.values.fault_actions import InvalidFaultError, parse_fault, resolve_nodes
 
     try:
-        fault = parse_fault(text)
-        if fault.order == "partition":
+        fault = parse_fault(" ".join((args.verb, *args.words)))
+        if fault.order == "split":
             return _run_fault_action(
                 args, lambda faults, view: faults.apply_fault(resolve_nodes(fault, view.nodes))
             )

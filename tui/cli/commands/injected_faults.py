@@ -17,7 +17,7 @@ from cluster.values.fault_actions import (
 )
 
 _ABBREVIATED: Final = (
-    "kill", "start", "pause", "isolate", "cut", "split", "partition", "heal", "lose", "slow", "add",
+    "kill", "start", "pause", "isolate", "cut", "split", "heal", "lose", "slow", "add",
     "undo",
 )  # fmt: skip
 """The verbs that a prefix selects. Another verb here could make a released abbreviation ambiguous."""

@@ -23,7 +23,7 @@ class FaultWatch:
 
     def expect(self, fault: FaultAction) -> None:
         """Announce an action that the experiment is about to perform."""
-        if fault.order in ("partition", "reconnect"):
+        if fault.order in ("split", "reconnect"):
             self._expected.add(FaultAction("reconnect"))
             self._has_split = True
         elif fault.nodes:

@@ -95,7 +95,7 @@ class Move:
     may_fail: bool = False
     """Whether an unconfirmed write is a result. Otherwise, it ends the experiment."""
 
-    tab: ScreenName = "home"
+    tab: ScreenName = "overview"
     """The tab that shows the result."""
     focus: tuple[View, ...] = ("membership", "messages")
     """The views that show the result."""

@@ -88,7 +88,7 @@ class StepModeControls:
         if action == "step_mode" and self.view is None:
             self.run(StepCommand("step"))
         elif action == "step_mode":
-            self._state.selection = open_screen(selection, "flow")
+            self._state.selection = open_screen(selection, "messages")
         elif self.view is None or not self._feed.playback.is_following_live:
             return action in ("drop", "hold")
         elif action == "freeze":

@@ -64,7 +64,7 @@ def choose_tabs(
     named = tuple(Tab(TAB_DIGITS[name], titles[name], name, name == open_screen) for name in _TABS)
     rows: list[tuple[Tab, ...]] = []
     if screen_width >= ALL_TABS_WIDTH and open_screen in TAB_DIGITS:
-        rows += [(Tab("", "masterless", "home", is_open=False), *named), named]
+        rows += [(Tab("", "masterless", "overview", is_open=False), *named), named]
     elif screen_width >= ALL_TABS_WIDTH:
         rows.append((Tab("", SCREEN_TITLES[open_screen], open_screen, is_open=True), *named))
     for count in range(_NAMED_MAX, -1, -1):

@@ -13,7 +13,7 @@ from tui.screens.glossary.figures import (
     lag_now,
 )
 
-_MATRIX: Final[tuple[ScreenName, ...]] = ("matrix",)
+_MATRIX: Final[tuple[ScreenName, ...]] = ("members",)
 _NODE: Final[tuple[ScreenName, ...]] = ("node",)
 _TREE: Final[tuple[ScreenName, ...]] = ("applications",)
 
@@ -29,7 +29,7 @@ ENTRIES: Final = (
       describe_membership_agreement, screens=_MATRIX),
     E(("no report", "last report"),
       "The node isn't reporting to the dashboard, so its current view is not available.",
-      screens=("matrix", "node", "applications")),
+      screens=("members", "node", "applications")),
     E(("unknown",), "The node has not learned of this member yet.", screens=_MATRIX),
     E(("per column", "per row", "worst state shown"),
       "In a large cluster, several nodes share a cell, which shows the worst state among them.", screens=_MATRIX),

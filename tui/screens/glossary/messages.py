@@ -7,8 +7,8 @@ from typing import Final
 from tui.names import ScreenName
 from tui.screens.glossary.entry import E
 
-_FLOW: Final[tuple[ScreenName, ...]] = ("flow",)
-_BOTH: Final[tuple[ScreenName, ...]] = ("flow", "home")
+_FLOW: Final[tuple[ScreenName, ...]] = ("messages",)
+_BOTH: Final[tuple[ScreenName, ...]] = ("messages", "overview")
 
 ENTRIES: Final = (
     E(("Stories", "story"),

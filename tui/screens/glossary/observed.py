@@ -7,9 +7,9 @@ from typing import Final
 from tui.names import ScreenName
 from tui.screens.glossary.entry import E
 
-_PICTURE: Final[tuple[ScreenName, ...]] = ("home", "ring", "flow", "recovery")
-_TRAFFIC: Final[tuple[ScreenName, ...]] = ("home", "flow")
-_STAGES: Final[tuple[ScreenName, ...]] = ("home", "recovery")
+_PICTURE: Final[tuple[ScreenName, ...]] = ("overview", "ring", "messages", "recovery")
+_TRAFFIC: Final[tuple[ScreenName, ...]] = ("overview", "messages")
+_STAGES: Final[tuple[ScreenName, ...]] = ("overview", "recovery")
 
 ENTRIES: Final = (
     E(("owns", "owned"), "The exact share of the ring for which the member has a replica. The shares add up to the number of replicas.",
@@ -47,8 +47,8 @@ ENTRIES: Final = (
       screens=_TRAFFIC),
     E(("Horde registry", "Horde supervisor", "PubSub shard", "more group", "more groups"),
       "A group of nodes with its own membership, which can differ from that of the cluster. Each row is one node's view.",
-      screens=("matrix",)),
-    E(("absent",), "The node of this row doesn't list the node of this column as a member of the group.", screens=("matrix",)),
+      screens=("members",)),
+    E(("absent",), "The node of this row doesn't list the node of this column as a member of the group.", screens=("members",)),
     E(("Named processes", "Processes per node"), "Processes that are registered under a name that should be unique in the cluster.",
       screens=("rooms",)),
     E(("duplicate", "duplicates", "duplicate name", "duplicate names"),
@@ -59,10 +59,10 @@ ENTRIES: Final = (
       screens=(*_PICTURE, "rooms")),
     E(("Ended", "when writes were lost"),
       "The named processes that ended between the fault and the audit. They didn't necessarily hold the lost writes.",
-      screens=("home", "rooms")),
+      screens=("overview", "rooms")),
     E(("by receiver and tag", "receiver", "msgs/s"),
-      "Messages between nodes, averaged over 5 seconds. A tag is the leading atom or the struct of a message.", screens=("flow",)),
-    E(("library",), "The library that sends these messages. It is empty for the application's own messages.", screens=("flow",)),
+      "Messages between nodes, averaged over 5 seconds. A tag is the leading atom or the struct of a message.", screens=("messages",)),
+    E(("library",), "The library that sends these messages. It is empty for the application's own messages.", screens=("messages",)),
     E(("some were", "(held)", "(lost)", "(late)"),
       "A split holds messages back. They arrive late if it heals in time, and are lost if the connection ends first.",
       screens=_TRAFFIC),

@@ -12,9 +12,9 @@ from tui.screens.glossary.figures import (
     describe_membership_agreement,
 )
 
-_OVERVIEW: Final[tuple[ScreenName, ...]] = ("home",)
-_COLUMNS: Final[tuple[ScreenName, ...]] = ("home", "recovery")
-_TABLE: Final[tuple[ScreenName, ...]] = ("home", "matrix")
+_OVERVIEW: Final[tuple[ScreenName, ...]] = ("overview",)
+_COLUMNS: Final[tuple[ScreenName, ...]] = ("overview", "recovery")
+_TABLE: Final[tuple[ScreenName, ...]] = ("overview", "members")
 
 ENTRIES: Final = (
     E(("Membership",),
@@ -54,7 +54,7 @@ ENTRIES: Final = (
     E(("seen alive by",), "The number of reporting nodes that believe that this node is alive.",
       describe_membership_agreement, screens=_TABLE),
     E(("since fault",), "The time of each stage's example, counted from the fault. ≥ means that some nodes acted later.",
-      screens=("home",)),
+      screens=("overview",)),
     E(("agree", "agrees", "views", "agreement"),
       "Each node has its own view of which nodes are alive. A change takes time to spread, so views can differ.",
       describe_membership_agreement),

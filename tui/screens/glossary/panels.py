@@ -9,7 +9,7 @@ from tui.screens.glossary.entry import E
 from tui.screens.glossary.figures import describe_room_count, p99_now
 
 _COMPARE: Final[tuple[ScreenName, ...]] = ("compare",)
-_PLOTS: Final[tuple[ScreenName, ...]] = ("plots",)
+_PLOTS: Final[tuple[ScreenName, ...]] = ("metrics",)
 _ROOMS: Final[tuple[ScreenName, ...]] = ("rooms",)
 
 ENTRIES: Final = (
@@ -86,7 +86,7 @@ ENTRIES: Final = (
       screens=_COMPARE),
     E(("stale reads",), "Reads that returned an old value after a newer write was acknowledged.",
       screens=_COMPARE),
-    E(("total",), "The sum over all nodes.", screens=("plots",)),
+    E(("total",), "The sum over all nodes.", screens=("metrics",)),
     E(("2 masters", "never"), "The time for which two nodes both acted as master (split brain).", screens=_COMPARE),
     E(("moved",), "The partition replicas that moved to another node. A replica that moves back counts twice.", screens=_COMPARE),
     E(("seed", "from one run"), "The seed of the simulation's random numbers. The same seed repeats the same run.",

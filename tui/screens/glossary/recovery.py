@@ -13,8 +13,8 @@ from tui.screens.glossary.figures import (
     describe_replicas,
 )
 
-_RECOVERY: Final[tuple[ScreenName, ...]] = ("home", "recovery")
-_LOGS: Final[tuple[ScreenName, ...]] = ("home", "events", "node", "recovery", "rooms", "ring")
+_RECOVERY: Final[tuple[ScreenName, ...]] = ("overview", "recovery")
+_LOGS: Final[tuple[ScreenName, ...]] = ("overview", "events", "node", "recovery", "rooms", "ring")
 """Screens that show lines of the event log."""
 
 ENTRIES: Final = (
@@ -130,7 +130,7 @@ ENTRIES: Final = (
     E(("no longer blocks", "no longer drops", "no longer delays"),
       "An injected network fault was removed from this node. Its peers might still be down for another reason."),
     E(("each side",), "The nodes across the split have declared this node dead. The log no longer has the time.",
-      screens=("home", "recovery")),
+      screens=("overview", "recovery")),
     E(("flap",), "The node failed and returned several times in a short period."),
     E(("stopped", "leaves", "leaving", "draining"),
       "The node stops on purpose. It transfers its data first, and announces that it is leaving.", screens=_LOGS),

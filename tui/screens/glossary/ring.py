@@ -8,8 +8,8 @@ from tui.names import ScreenName
 from tui.screens.glossary.entry import E
 from tui.screens.glossary.figures import describe_replicas
 
-_PICTURE: Final[tuple[ScreenName, ...]] = ("home", "ring", "flow", "recovery")
-_TABLE: Final[tuple[ScreenName, ...]] = ("home", "ring")
+_PICTURE: Final[tuple[ScreenName, ...]] = ("overview", "ring", "messages", "recovery")
+_TABLE: Final[tuple[ScreenName, ...]] = ("overview", "ring")
 _TAB: Final[tuple[ScreenName, ...]] = ("ring",)
 
 ENTRIES: Final = (

@@ -41,7 +41,7 @@ def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
     for y, (period, us, time) in enumerate(zip(shown, lengths, times, strict=True), inner.y):
         role = "" if period.ended else "warn"
         frame.text(inner.x, y, format_clock(scene, period.began, 0), "faint")
-        frame.add_hitbox(inner.x, y, 8, 1, ScreenLink("matrix", at=period.began))
+        frame.add_hitbox(inner.x, y, 8, 1, ScreenLink("members", at=period.began))
         frame.text(text_x, y, _disagreement_summary(period, text_right - text_x), role)
         if text_right - bar_x >= 4:
             bar = max(1, round(us / max(1, *lengths) * (text_right - bar_x)))

@@ -36,7 +36,7 @@ _PANEL_HEIGHT_MIN: Final = 4
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
-    paint_chrome(frame, scene, "matrix")
+    paint_chrome(frame, scene, "members")
     box = body_box(width, height)
     if scene.view.observed.groups:
         _paint_cluster_and_group_matrices(frame, scene, box)

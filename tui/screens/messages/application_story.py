@@ -35,7 +35,7 @@ _TIME_WIDTH: Final = 8
 def paint_application_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the Overview's Messages panel: the followed story, and the rates of the rest."""
     story = displayed_story(scene)
-    content = paint_story_border(frame, scene, box, story, tab="flow")
+    content = paint_story_border(frame, scene, box, story, tab="messages")
     if content.height >= _RATES_MIN_HEIGHT:
         content, rates = content.split_bottom(1)
         _paint_rates(frame, scene, rates)

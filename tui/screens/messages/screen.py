@@ -65,7 +65,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         _paint_time_scaled_trace(frame, scene, story, box)
     else:
         paint_sequence_screen(frame, scene, story, box)
-    paint_chrome(frame, scene, "flow")
+    paint_chrome(frame, scene, "messages")
     return frame
 
 

@@ -62,7 +62,7 @@ def paint_traffic_panel(frame: Frame, scene: Scene, box: Box) -> None:
     else:
         reasons = ("no operation has been traced yet", "nothing traced yet")
     legend = [[(first_fitting(reasons, box.width - 5), "muted")]]
-    content = paint_panel(frame, box, "Messages", tab="flow", subtitle="traffic by node", legend=legend)  # fmt: skip
+    content = paint_panel(frame, box, "Messages", tab="messages", subtitle="traffic by node", legend=legend)  # fmt: skip
     if content.height < 2 or content.width < 12:
         return
     nodes = [node for node in view.nodes.values() if is_live(node, scene.now)]

@@ -30,7 +30,7 @@ class _PlacedChart(NamedTuple):
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
-    paint_chrome(frame, scene, "plots")
+    paint_chrome(frame, scene, "metrics")
     for name, chart, box in _lay_out_charts(scene, body_box(width, height)):
         paint_pane(frame, scene, chart, box)
         frame.add_hitbox(*box, PLOT_TARGET_PREFIX + name)

@@ -42,7 +42,7 @@ def _nodes_with_traffic_links(scene: Scene) -> tuple[NodeId, ...]:
 
 
 def paint_links_panel(
-    frame: Frame, scene: Scene, box: Box, tab: ScreenName | None = "flow"
+    frame: Frame, scene: Scene, box: Box, tab: ScreenName | None = "messages"
 ) -> None:
     """Draw one row for each direction of each link.
 

@@ -187,7 +187,9 @@ def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
     if engine_info(scene.view) is not None and hidden <= 0:
         rows += _group_and_ring_rows(scene, width)
         rows += (
-            [_DiagnosisRow([], ScreenLink("home"))] if 0 < len(rows) < content.height - 3 else []
+            [_DiagnosisRow([], ScreenLink("overview"))]
+            if 0 < len(rows) < content.height - 3
+            else []
         )
         rows += _node_detail_rows(scene, content.width, content.height - len(rows))
     for y, row in enumerate(rows[: content.height], content.y):
@@ -261,14 +263,16 @@ def _problem_rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_
         yield from _finding_rows(scene, finding, width)
     for check in view.observed.skipped_checks:
         mark = (f"{SETS[scene.glyphs].silent} ", "warn")
-        yield from _wrap_paragraph(mark, f"{skipped_text(check)}.", "", width, ScreenLink("home"))
+        yield from _wrap_paragraph(
+            mark, f"{skipped_text(check)}.", "", width, ScreenLink("overview")
+        )
     shown = {finding.detail for finding in alarms}
     for when, step in repair_conditions_and_actions(
         view, is_split=bool(member_agreement(view, scene.now).sides)
     ):
         if step not in shown:
             yield from _wrap_paragraph(
-                _STEP_MARK, f"{when}: {step}", "accent", width, ScreenLink("matrix")
+                _STEP_MARK, f"{when}: {step}", "accent", width, ScreenLink("members")
             )
 
 
@@ -286,7 +290,7 @@ def _group_and_ring_rows(scene: Scene, width: int) -> Iterator[_DiagnosisRow]:
         mark, role = (glyphs.yes, "good") if len(worst.opinions) == 1 else (glyphs.differs, "warn")
         more = f" +{len(same) - 1}" * (len(same) > 1)
         state = f"{mark} {group_agreement_text(worst)}"
-        yield row([f"{kind} {worst.name}{more}", kind], state, role, ScreenLink("matrix"))
+        yield row([f"{kind} {worst.name}{more}", kind], state, role, ScreenLink("members"))
     ring = ring_to_display(scene.view, scene.now, scene.ring)
     if ring is not None and not is_diagram_worth_showing(scene):
         layout, terms = ring.layout, ring.layout.terms

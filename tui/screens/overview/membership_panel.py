@@ -50,7 +50,7 @@ def membership_panel_height(scene: Scene, width: int) -> int:
 
 
 def paint_membership_panel(
-    frame: Frame, scene: Scene, box: Box, tab: ScreenName | None = "matrix"
+    frame: Frame, scene: Scene, box: Box, tab: ScreenName | None = "members"
 ) -> None:
     members = summarize_members(scene, max(4, min(LABEL_WIDTH, box.width // 3)))
     names = [node.name for node in filtered_nodes(scene)]
@@ -254,4 +254,4 @@ def _paint_omitted_count(frame: Frame, members: MemberRows, box: Box, omitted: s
     detail = f"{unhealthy:,} unhealthy" if unhealthy else "all alive"
     text = first_fitting((f"{count}, {detail}", count), box.width)
     frame.text(box.x, box.bottom - 1, text, "warn" if unhealthy else "muted")
-    frame.add_hitbox(box.x, box.bottom - 1, text_width(text), 1, ScreenLink("matrix"))
+    frame.add_hitbox(box.x, box.bottom - 1, text_width(text), 1, ScreenLink("members"))

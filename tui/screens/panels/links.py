@@ -42,7 +42,7 @@ def _link_to_screen(
     screen: ScreenName | None, node: NodeId | None, view: ClusterView
 ) -> ScreenLink:
     if screen is None or (screen == "recovery" and not view.incidents):
-        screen = "home" if node is None else "node"
+        screen = "overview" if node is None else "node"
     return ScreenLink(screen, node=node)
 
 

@@ -287,8 +287,8 @@ def _make_row_clickable(
     if not selects:
         if incident.subject:
             frame.add_hitbox(*row, incident.subject)
-        start = ScreenLink("flow", incident.subject, at=stage.began)
+        start = ScreenLink("messages", incident.subject, at=stage.began)
         frame.add_hitbox(row.x, row.y, TITLE_COLUMNS - 2, 1, start)
     if stage.ended:
-        end = ScreenLink("flow", incident.subject, at=stage.ended)
+        end = ScreenLink("messages", incident.subject, at=stage.ended)
         frame.add_hitbox(columns.figures_end - 6, row.y, 6, 1, end)

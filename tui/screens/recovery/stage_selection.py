@@ -82,7 +82,7 @@ def drawn_stage_messages(scene: Scene) -> ScreenLink | None:
     stage = stages[drawn_stage_index(scene, incident, stages)]
     if incident is None or not stage.began or stage.skipped:
         return None
-    return ScreenLink("flow", incident.subject, at=stage.ended)
+    return ScreenLink("messages", incident.subject, at=stage.ended)
 
 
 def with_story_of_drawn_stage(scene: Scene, view_at_end: ClusterView) -> TraceSelection:

@@ -24,13 +24,13 @@ from tui.screens.sheets.sheet import (
 from tui.status.state.system import engine_info, has_suspect_state
 
 _ABOUT: Final[dict[ScreenName, str]] = {
-    "home": "The ring, membership, messages and recovery at a glance. The digit in a panel's title opens "
+    "overview": "The ring, membership, messages and recovery at a glance. The digit in a panel's title opens "
     "its tab.",
     "ring": "The band has one arc per partition: green with all replicas, amber with a quorum, and red with "
     "fewer. ◆ marks the partition of the followed key. Select a node to see its partitions.",
-    "matrix": "Each row is one node's view of the other nodes. The panel beside it shows how the "
+    "members": "Each row is one node's view of the other nodes. The panel beside it shows how the "
     "nodes learned of the latest membership change.",
-    "flow": "A sequence diagram of one operation or failure, with time running down. Requests are solid, "
+    "messages": "A sequence diagram of one operation or failure, with time running down. Requests are solid, "
     "replies are dashed, and a lost message ends in a cross.",
     "recovery": "The stages of the latest failure, with the duration of each, what a finished stage achieved, and "
     "what a running stage is waiting for.",
@@ -40,7 +40,7 @@ _ABOUT: Final[dict[ScreenName, str]] = {
     "the share of requests that succeeded.",
     "rooms": "The rooms that each node runs, in ring order, and rooms that are moving, down or running twice.",
     "key": "The value and the version of one key on each node. Concurrent writes leave several values, called siblings.",
-    "plots": "Requests, latency and messages during the last minute. Dashed lines mark the start and the end "
+    "metrics": "Requests, latency and messages during the last minute. Dashed lines mark the start and the end "
     "of faults.",
     "node": "One node's card, its metrics for the last minute, each on its own scale, and how it and its peers see "
     "each other.",
@@ -50,8 +50,8 @@ _ABOUT: Final[dict[ScreenName, str]] = {
 _ABOUT_EXTERNAL: Final[dict[ScreenName, str]] = {
     "ring": "The ranges of keys and their owners. The band is green where all owners are up, amber where "
     "enough are up, and otherwise red. Select a node to see its ranges.",
-    "matrix": "Each row is one node's view of the other nodes, or of the members of a group.",
-    "flow": "The traffic and the send queue between each pair of nodes, if the system reports them.",
+    "members": "Each row is one node's view of the other nodes, or of the members of a group.",
+    "messages": "The traffic and the send queue between each pair of nodes, if the system reports them.",
     "rooms": "The processes that have a unique name in the cluster, with duplicates first. If there are none, "
     "the figures that each node reports.",
     "key": "The nodes that own a key, computed from the ring. The dashboard never reads the key's value.",
@@ -106,9 +106,11 @@ def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
         bool(key.help)
         and screen in key.screens
         and key.action not in TAB_DIGITS
-        and not (scene.stepping and screen == "flow" and key.action in _REPLACED_IN_STEP_MODE)
+        and not (scene.stepping and screen == "messages" and key.action in _REPLACED_IN_STEP_MODE)
         and not (
-            scene.view.application.has_traffic and screen == "flow" and key.action in _TRACE_ACTIONS
+            scene.view.application.has_traffic
+            and screen == "messages"
+            and key.action in _TRACE_ACTIONS
         )
         and (
             screen != "recovery"
@@ -146,9 +148,9 @@ def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText
     }
     about = _ABOUT if engine_info(scene.view) is None else _ABOUT | _ABOUT_EXTERNAL
     if scene.view.application.has_traffic:
-        about = about | {"flow": _ABOUT_APPLICATION}
+        about = about | {"messages": _ABOUT_APPLICATION}
     if scene.stepping is not None:
-        about = about | {"flow": _ABOUT_STEP_MODE}
+        about = about | {"messages": _ABOUT_STEP_MODE}
     symbols = _state_legend_lines(
         SETS[scene.glyphs], width, show_suspect=has_suspect_state(scene.view)
     )

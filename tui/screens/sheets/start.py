@@ -63,7 +63,7 @@ def paint_startup_screen(
     if scene.typing is not None:
         paint_prompt_overlay(frame, scene.typing, scene)
     else:
-        paint_footer(frame, scene, "home", only_actions=() if scene.frozen else ("quit",))
+        paint_footer(frame, scene, "overview", only_actions=() if scene.frozen else ("quit",))
     return frame
 
 

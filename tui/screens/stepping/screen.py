@@ -44,9 +44,9 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         paint_compact_layout(frame, scene, body)
     else:
         _paint_panels(frame, scene, steps, body)
-    paint_tab_row(frame, scene, "flow")
+    paint_tab_row(frame, scene, "messages")
     paint_banner(frame, steps)
-    paint_timeline_and_footer(frame, scene, "flow")
+    paint_timeline_and_footer(frame, scene, "messages")
     return frame
 
 

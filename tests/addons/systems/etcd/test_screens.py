@@ -21,7 +21,7 @@ async def screen_text(screen, case):
     return "\n".join("".join(row) for row in paint_screen(screen, seen.scene, 120, 36).chars)
 
 
-@pytest.mark.parametrize("screen", ["home", "recovery"])
+@pytest.mark.parametrize("screen", ["overview", "recovery"])
 async def test_failure_before_the_first_poll_has_no_detection_times(screen):
     text = await screen_text(screen, "dead")
     assert "found down" in text

@@ -79,7 +79,7 @@ async def test_there_is_no_ring_and_every_label_is_explained() -> None:
 async def test_notice_with_a_step_removes_the_green_mark(variant: str, label: str) -> None:
     seen = await scenarios.database_fills.last(variant)
     scene = Scene(seen.view, seen.poll.at, source="etcd://10.0.0.1:2379")
-    assert label in "\n".join(paint("home", scene, 120, 36).lines())
+    assert label in "\n".join(paint("overview", scene, 120, 36).lines())
 
 
 if __name__ == "__main__":

@@ -30,7 +30,7 @@ SIZES = [(80, 24), (120, 36), (200, 55)]
 
 
 def chrome(
-    size: tuple[int, int], screen: ScreenName = "home", at: int = DEAD, **fields: Any
+    size: tuple[int, int], screen: ScreenName = "overview", at: int = DEAD, **fields: Any
 ) -> Frame:
     frame = Frame(*size)
     paint_chrome(frame, Scene(view_at(at), at, can_inject_faults=True, **fields), screen)
@@ -84,7 +84,7 @@ def test_clicks_reach_every_tab_and_the_open_one_is_named(width: int, height: in
 def test_source_architecture_and_filter_are_shown(size: tuple[int, int]) -> None:
     view, now = SCENARIOS["one-master"]()
     frame = Frame(*size)
-    paint_chrome(frame, Scene(view, now, source="10.0.0.1:7001,b", filter="n3"), "home")
+    paint_chrome(frame, Scene(view, now, source="10.0.0.1:7001,b", filter="n3"), "overview")
     text = "\n".join(frame.lines())
     assert all(part in text for part in ("10.0.0.1:7001 +1", "failover", "/n3", "LIVE"))
 
@@ -177,7 +177,7 @@ def test_labels_never_displace_the_fifth_tab_at_80_columns(
     scenario: str, fields: dict[str, Any], label: str
 ) -> None:
     frame = Frame(80, 24)
-    paint_chrome(frame, Scene(*SCENARIOS[scenario](), **fields), "home")
+    paint_chrome(frame, Scene(*SCENARIOS[scenario](), **fields), "overview")
     row = frame.lines()[0]
     assert f"5 {SCREEN_TITLES['recovery']}" in row
     assert label in row

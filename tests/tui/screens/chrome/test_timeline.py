@@ -135,7 +135,7 @@ def test_simulation_timeline_matches_golden_file(name: str, width: int, height: 
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.wording
 def test_large_simulation_is_labelled_as_a_sample(width: int, height: int) -> None:
-    for name, paint in (("home", paint_home), ("ring", paint_ring), ("matrix", paint_matrix)):
+    for name, paint in (("overview", paint_home), ("ring", paint_ring), ("members", paint_matrix)):
         frame = paint(crowd(), width, height)
         assert_known_roles(frame)
         assert_golden_body(f"sim-crowd-{name}-{width}x{height}", frame)
@@ -149,7 +149,7 @@ def test_simulation_is_never_labelled_live_and_can_pause_unless_rewinding(width:
     for world in WORLDS.values():
         scene = simulated(world)
         assert not any("LIVE" in line for line in paint_home(scene, width, 24).lines())
-        text = footer_text(scene, "home", width)
+        text = footer_text(scene, "overview", width)
         offered = "space run" if world.paused else "space freeze"
         assert (offered in text) == (world.rewind_progress < 0), (
             "while it goes back nobody turns it"

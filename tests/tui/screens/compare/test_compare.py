@@ -258,7 +258,7 @@ def test_faults_are_not_offered_where_no_node_can_be_chosen() -> None:
     output = footer_text(scene, "compare", 120)
     assert "kill" not in output
     assert "enter run" in output
-    assert "enter run" not in footer_text(scene, "home", 120)
+    assert "enter run" not in footer_text(scene, "overview", 120)
 
 
 @pytest.mark.slow

@@ -173,7 +173,7 @@ def test_repeated_suspicions_of_running_nodes_are_one_row(fault: str) -> None:
 
 
 def test_the_collapsed_rows_of_a_stage_are_in_the_order_of_their_times() -> None:
-    scene = SimulatedCluster().run("partition n1,n2", 4, "heal", 3).scene
+    scene = SimulatedCluster().run("split n1,n2", 4, "heal", 3).scene
     groups = group_by_stage(scene, merged_event_rows(scene))
     for group in groups:
         times = [row.at for row in group.rows]

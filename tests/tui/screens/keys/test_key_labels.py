@@ -29,7 +29,7 @@ def test_every_tab_doubles_a_backslash_once() -> None:
         facts += session.handle_command(command).facts
     view = fold(ClusterView(), facts + play(session, START + 6 * SECOND))
     scene = Scene(view, view.at, followed_key=key)
-    for screen in ("home", "ring", "flow", "key"):
+    for screen in ("overview", "ring", "messages", "key"):
         for size in ((120, 36), (80, 24)):
             text = "\n".join(paint_screen(screen, scene, *size).lines())
             assert set(re.findall(r"a\\+xff", text)) == {r"a\\xff"}, text

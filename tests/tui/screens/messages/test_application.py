@@ -42,7 +42,7 @@ def lost() -> ObservedApplication:
     return app
 
 
-def text_of(app: ObservedApplication, screen: ScreenName = "flow", **fields: Any) -> str:
+def text_of(app: ObservedApplication, screen: ScreenName = "messages", **fields: Any) -> str:
     return "\n".join(paint_screen(screen, app.scene(**fields), 80, 24).lines())
 
 
@@ -53,7 +53,7 @@ def press(app: ObservedApplication, selection: Selection, *actions: Action) -> S
 
 
 @pytest.mark.wording
-@pytest.mark.parametrize("screen", ["home", "flow"])
+@pytest.mark.parametrize("screen", ["overview", "messages"])
 @pytest.mark.parametrize(("width", "height"), [(120, 36), (80, 24)])
 def test_lost_writes(
     lost: ObservedApplication, screen: ScreenName, width: int, height: int
@@ -98,7 +98,7 @@ def test_a_call_shows_its_outcome(held: bool, outcome: MessageOutcome | None, la
 
 
 @pytest.mark.wording
-@pytest.mark.parametrize("screen", ["home", "flow"])
+@pytest.mark.parametrize("screen", ["overview", "messages"])
 @pytest.mark.parametrize(
     ("mode", "notice"),
     [
@@ -144,14 +144,16 @@ def test_a_few_large_messages_outrank_many_small_ones(lost: ObservedApplication)
 
 
 def test_keys_and_clicks_select_traffic_and_names(lost: ObservedApplication) -> None:
-    selection = press(lost, Selection("flow", filter=":add"), "next_node")
+    selection = press(lost, Selection("messages", filter=":add"), "next_node")
     steps = displayed_story(lost.scene(), selection.traffic_row).steps
     assert {step.rows[0].target for step in steps if step.rows[0].is_arrow} == {N1, N3}
-    hits = paint_screen("flow", lost.scene(filter=":add"), 80, 24).hits
+    hits = paint_screen("messages", lost.scene(filter=":add"), 80, 24).hits
     (target,) = (str(hit.target) for hit in hits if str(hit.target).startswith(TRAFFIC_TARGET))
-    assert apply_click(Selection("flow"), target, lost.view).traffic_row == selection.traffic_row
-    assert press(lost, selection, "back", "back") == Selection("flow")
-    for screen in ("flow", "rooms"):
+    assert (
+        apply_click(Selection("messages"), target, lost.view).traffic_row == selection.traffic_row
+    )
+    assert press(lost, selection, "back", "back") == Selection("messages")
+    for screen in ("messages", "rooms"):
         name = press(lost, Selection(screen), "right").followed_process
         assert list(process_badges(lost.scene(followed_process=name))) == [N2]
 
@@ -172,7 +174,7 @@ def test_long_and_wide_text_stays_inside_every_size(size: tuple[int, int]) -> No
     call = app.call(wide)
     app.heal_and_lose_writes()
     scene = app.scene(payloads={call.id: "値" * 300}, followed_process=(wide.registry, wide.name))
-    for screen in ("home", "flow", "rooms", "ring"):
+    for screen in ("overview", "messages", "rooms", "ring"):
         frame = paint_screen(screen, scene, *size)
         assert_known_roles(frame)
         assert max(map(text_width, frame.lines())) <= size[0]

@@ -82,7 +82,7 @@ def after_a_kill() -> Scene:
     return cluster.scene()
 
 
-@pytest.mark.parametrize("screen", ["home", "flow"])
+@pytest.mark.parametrize("screen", ["overview", "messages"])
 def test_write_has_the_same_labels_on_both_tabs(screen: ScreenName) -> None:
     text = text_of(screen, write_and_reads()[0])
     assert re.search("write tea.*2nd ack.*saved", text, re.DOTALL)
@@ -101,7 +101,7 @@ def test_step_mode_has_the_labels_of_the_tabs() -> None:
     assert message_label("request", GetRequest(b"cart")) == "get cart"
 
 
-@pytest.mark.parametrize("screen", ["home", "flow"])
+@pytest.mark.parametrize("screen", ["overview", "messages"])
 def test_only_the_dashboards_own_read_shows_a_value(screen: ScreenName) -> None:
     _, own_read, other_read = write_and_reads()
     assert "got milk" in text_of(screen, own_read)
@@ -111,10 +111,10 @@ def test_only_the_dashboards_own_read_shows_a_value(screen: ScreenName) -> None:
 
 @pytest.mark.parametrize(("width", "height"), [(80, 24), (120, 36)])
 def test_arrow_keys_reach_the_pictures_of_the_latest_incident(width: int, height: int) -> None:
-    scene, selection, titles = after_a_kill(), Selection(screen="flow"), set()
+    scene, selection, titles = after_a_kill(), Selection(screen="messages"), set()
     for _ in range(12):
         selection = apply_shortcut(selection, "right", scene.view, scene.now)
-        text = text_of("flow", replace(scene, story_selection=selection.look), width, height)
+        text = text_of("messages", replace(scene, story_selection=selection.look), width, height)
         titles.update(re.findall(r"╭ (\w+) n4 killed", text))
     assert titles >= {"Rejoin", "Converged"}
 
@@ -122,7 +122,7 @@ def test_arrow_keys_reach_the_pictures_of_the_latest_incident(width: int, height
 def test_click_opens_a_picture_and_escape_closes_it() -> None:
     scene = after_a_kill()
     target = f"{STORY_TARGET}{scene.view.incidents[0].began} back"
-    selection = apply_click(Selection(screen="flow"), target, scene.view)
-    assert "╭ Rejoin" in text_of("flow", replace(scene, story_selection=selection.look))
+    selection = apply_click(Selection(screen="messages"), target, scene.view)
+    assert "╭ Rejoin" in text_of("messages", replace(scene, story_selection=selection.look))
     selection = apply_shortcut(selection, "back", scene.view, scene.now)
-    assert (selection.screen, selection.look.picture) == ("flow", "")
+    assert (selection.screen, selection.look.picture) == ("messages", "")

@@ -325,8 +325,8 @@ def test_the_memory_curve_is_the_sum_of_all_nodes() -> None:
 
 def test_keys_and_clicks_select_and_deselect_a_plot() -> None:
     view = ClusterView()
-    selection = apply_shortcut(Selection(), "plots", view, START)
-    assert (selection.screen, selection.plot) == ("plots", None)
+    selection = apply_shortcut(Selection(), "metrics", view, START)
+    assert (selection.screen, selection.plot) == ("metrics", None)
     seen: list[PlotName | None] = []
     for _ in range(4):
         selection = apply_shortcut(selection, "right", view, START)

@@ -115,7 +115,7 @@ def test_a_split_shows_the_worst_side_or_that_of_the_selected_node() -> None:
     )
     assert (worst.side, worst.unserved.fraction) == ((D,), 0.25)
     assert (largest.side, largest.critical.fraction) == ((A, B, C), 0)
-    assert f"{D} cut off" in text(cluster, "home")
+    assert f"{D} cut off" in text(cluster, "overview")
     assert f"{D} marked dead" in [mark.label for mark in cluster.view.marks]
 
 
@@ -125,7 +125,7 @@ def test_one_broken_link_affects_only_the_clients_of_its_nodes() -> None:
     cluster.poll(2)
     state = ring_availability(cluster.view, cluster.at, cluster.rings["users"])
     assert (state.side, state.down) == ((A,), {B})
-    assert "4 of 4 alive" not in text(cluster, "home")
+    assert "4 of 4 alive" not in text(cluster, "overview")
 
 
 def test_a_slow_node_is_neither_down_nor_unpolled() -> None:
@@ -188,8 +188,8 @@ def test_diagnosis_lists_every_problem_and_keeps_options_whole() -> None:
         "copies-missing", "", "a long cause " * 8, next_step=step, short_step="restart"
     )
     report(cluster, *(replace(problem, impact=f"Problem {n}") for n in range(5)))
-    assert "Problem 4" in text(cluster, "home")
-    assert "→ restart │" in text(cluster, "home", (80, 24))
+    assert "Problem 4" in text(cluster, "overview")
+    assert "→ restart │" in text(cluster, "overview", (80, 24))
 
 
 def test_the_full_verdict_includes_a_long_notice_about_ownership() -> None:
@@ -232,8 +232,8 @@ def test_an_invalid_key_has_no_owners() -> None:
 
 def test_both_matrices_name_the_nodes() -> None:
     cluster = polled(tuple(NodeId(f"c{n}@10.0.0.{n}") for n in (1, 2, 3, 5)))
-    assert "sees c1 c2 c3 c5" in text(cluster, "home")
-    assert "view of c1 c2 c3 c5" in text(cluster, "matrix")
+    assert "sees c1 c2 c3 c5" in text(cluster, "overview")
+    assert "view of c1 c2 c3 c5" in text(cluster, "members")
 
 
 def test_addresses_are_shortened_to_whole_octets_and_are_not_figures() -> None:
@@ -271,7 +271,7 @@ def test_diagnosis_does_not_repeat_a_dead_node_that_a_finding_explains() -> None
     cluster.poll(4)
     report(cluster, Finding("too-few-owners", "Quorum fails", f"{D} is down", (D,)))
     assert len(alarms(cluster.view, cluster.at)) == 2
-    assert "1 problem " in "\n".join(paint_screen("home", cluster.scene(), 120, 36).lines())
+    assert "1 problem " in "\n".join(paint_screen("overview", cluster.scene(), 120, 36).lines())
 
 
 def test_recovery_is_not_idle_while_a_repair_is_due() -> None:
@@ -280,7 +280,7 @@ def test_recovery_is_not_idle_while_a_repair_is_due() -> None:
         cluster,
         Finding("recovery-progress", "A node was replaced", alarm=False, next_step="repair it"),
     )
-    panel = "\n".join(paint_screen("home", cluster.scene(), 120, 36).lines()[-7:])
+    panel = "\n".join(paint_screen("overview", cluster.scene(), 120, 36).lines()[-7:])
     assert "repair it" in panel
     assert "idle" not in panel
 

@@ -75,10 +75,10 @@ def text(
 def test_each_tab_shows_its_part_of_a_failure(size: tuple[int, int]) -> None:
     cluster = failing()
     expected: dict[ScreenName, list[str]] = {
-        "home": ["users", "50%", "Restart"],
+        "overview": ["users", "50%", "Restart"],
         "ring": ["50.0%", "3 nodes agree", "dead"],
-        "matrix": ["Shop.Registry", "▐"],
-        "flow": ["16 kB", "hints"],
+        "members": ["Shop.Registry", "▐"],
+        "messages": ["16 kB", "hints"],
         "recovery": ["3 processes", "cart-11", f"3 on {A}"],
         "rooms": ["cart-0 ✕ duplicate", "1 duplicate name"],
     }
@@ -190,7 +190,7 @@ def test_a_shortened_label_shows_that_it_was_shortened() -> None:
     assert list(abbreviate_names(names, 4).values()) == ["s…11", "s…12", "s…13"]
 
 
-@pytest.mark.parametrize("screen", ["home", "matrix", "recovery"])
+@pytest.mark.parametrize("screen", ["overview", "members", "recovery"])
 def test_a_system_without_suspects_is_described_without_them(screen: ScreenName) -> None:
     for cluster in (healthy(), failing()):
         cluster.overrides = {name: {"groups": ()} for name in cluster.names}
@@ -211,7 +211,7 @@ def test_a_command_is_shown_completely_or_not_at_all(size: tuple[int, int]) -> N
     finding = Finding("messages-wait", "A supervisor hangs", "a child is starting", next_step=step)
     cluster.fields["findings"] = (finding,)
     cluster.poll()
-    lines = text(cluster, "home", size).splitlines()
+    lines = text(cluster, "overview", size).splitlines()
     (row,) = (y for y, line in enumerate(lines) if "Action needed" in line)
     action = " ".join(line.strip("│ ") for line in lines[row : row + 2])
     assert step in action or "erlang" not in action
@@ -231,7 +231,7 @@ def test_wide_node_names_are_kept_and_stay_inside_their_panels(size: tuple[int, 
         failing(tuple(NodeId(f"shop000{n}@10.0.0.1") for n in range(4))),
     )
     assert {*cluster.view.nodes} == {*names}
-    for screen in ("home", "ring", "matrix", "flow", "recovery", "rooms", "events"):
+    for screen in ("overview", "ring", "members", "messages", "recovery", "rooms", "events"):
         wide, plain = (paint_screen(screen, each.scene(), *size) for each in (cluster, narrow))
         assert [row[-1] for row in wide.chars[2:-2]] == [row[-1] for row in plain.chars[2:-2]]
     lines = status_text(build_status(cluster.view, cluster.at), 50)
@@ -256,7 +256,7 @@ def test_rates_expire_when_no_node_responds() -> None:
     assert not cluster.view.observed.links
 
 
-@pytest.mark.parametrize("screen", ["recovery", "matrix"])
+@pytest.mark.parametrize("screen", ["recovery", "members"])
 def test_finished_durations_stay_when_polling_slows(screen: ScreenName) -> None:
     cluster = failing()
     bound = re.compile(r"< [\d.]+ s")

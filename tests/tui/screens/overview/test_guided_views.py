@@ -41,7 +41,9 @@ SIZES = [LARGE, SMALL, (86, 30), (95, 55)]
 
 
 def overview_steps():
-    return [step for step in guided_steps() if step.screen == "home" and not step.narration.summary]
+    return [
+        step for step in guided_steps() if step.screen == "overview" and not step.narration.summary
+    ]
 
 
 def title_place(frame: Frame, title: str) -> tuple[int, int]:

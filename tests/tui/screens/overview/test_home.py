@@ -35,7 +35,7 @@ def test_ring_membership_messages_and_recovery_are_shown_together(width, height)
         for hit in hits
         if isinstance(hit.target, Button) and body.y <= hit.y < body.bottom
     }
-    assert {"ring", "matrix", "flow", "recovery"} <= tabs
+    assert {"ring", "members", "messages", "recovery"} <= tabs
 
 
 def test_panels_cover_the_body_without_overlapping():

@@ -92,7 +92,7 @@ def test_selected_row_is_marked_without_colour():
 def test_click_selects_the_node_and_its_figures_lead_to_their_tabs():
     frame = draw(scene_at(QUIET))
     assert [target_at(frame, 10, y) for y in range(2, 7)] == ["n1", "n2", "n3", "n4", "n5"]
-    assert {ScreenLink("matrix", "n1"), ScreenLink("ring", "n1")} <= {
+    assert {ScreenLink("members", "n1"), ScreenLink("ring", "n1")} <= {
         hit.target for hit in frame.hits
     }
 

@@ -33,17 +33,17 @@ def failure(names: tuple[str, ...]) -> list[Scene]:
 
 
 def text_of(scene: Scene, size: tuple[int, int]) -> str:
-    return "\n".join(paint_screen("home", scene, *size).lines())
+    return "\n".join(paint_screen("overview", scene, *size).lines())
 
 
 @pytest.mark.parametrize(("size", "name"), [((160, 45), "masterless-0"), ((80, 24), "m0")])
 def test_a_name_is_whole_where_it_fits_and_otherwise_keeps_a_letter(size, name) -> None:
-    frame = paint_screen("home", failure(PODS)[10], *size)
+    frame = paint_screen("overview", failure(PODS)[10], *size)
     assert figures(frame, "sees")["masterless-1"] == f"{name} dead"
 
 
 @pytest.mark.parametrize("size", SIZES)
-@pytest.mark.parametrize("tab", ["home", "ring", "matrix", "recovery", "node"])
+@pytest.mark.parametrize("tab", ["overview", "ring", "members", "recovery", "node"])
 def test_a_screen_has_one_short_form_of_a_name(tab, size) -> None:
     for scene in failure(CITIES)[4::8]:
         text = "\n".join(paint_screen(tab, replace(scene, selected=CITIES[1]), *size).lines())
@@ -55,7 +55,7 @@ def test_a_screen_has_one_short_form_of_a_name(tab, size) -> None:
 @pytest.mark.parametrize("size", [(120, 36), (160, 45)])
 def test_events_shortens_all_names_instead_of_cutting_a_sentence(size) -> None:
     for scene in failure(ZONED):
-        events = panel_text(paint_screen("home", scene, *size), "6 Events")
+        events = panel_text(paint_screen("overview", scene, *size), "6 Events")
         assert "…" not in events
         assert not ("db-eu" in events and re.search(r" [abc]-0", events))
 
@@ -64,14 +64,14 @@ def test_events_has_a_short_sentence_for_a_closed_http_port() -> None:
     scene = failure(CITIES)[4]
     refusal = WindowTried(CITIES[0], "refuses connections")
     view = fold(scene.view, [Fact(OBSERVER, 1, 1, scene.now, scene.now, refusal, (), "inferred")])
-    events = panel_text(paint_screen("home", replace(scene, view=view), 120, 36), "6 Events")
+    events = panel_text(paint_screen("overview", replace(scene, view=view), 120, 36), "6 Events")
     assert re.search("serves no clients|isn't serving *$", events, re.MULTILINE)
 
 
 @pytest.mark.parametrize("size", [(160, 45), (120, 45)])
 def test_the_table_stays_through_a_failure_and_displaces_nothing(size) -> None:
     for second, scene in enumerate(failure(ZONED)):
-        frame = paint_screen("home", scene, *size)
+        frame = paint_screen("overview", scene, *size)
         assert panel_text(frame, "Ownership")
         assert panel_text(frame, "What to do") or second < 8
         assert {"hints", "ops/s", "p99"} <= set(panel_text(frame, "3 Membership").split())
@@ -83,7 +83,7 @@ def test_the_table_stays_through_a_failure_and_displaces_nothing(size) -> None:
 @pytest.mark.parametrize("size", [(170, 16), (95, 55)])
 def test_a_low_and_a_narrow_window_show_all_four_views(size) -> None:
     for scene in failure(ZONED)[::4]:
-        frame = paint_screen("home", scene, *size)
+        frame = paint_screen("overview", scene, *size)
         assert all(panel_text(frame, title) for title in ("2 Ring", "3 Membership", "4 Messages"))
         assert re.search("Silent.*Converged", panel_text(frame, "5 Recovery"), re.DOTALL)
 
@@ -93,7 +93,7 @@ def test_the_ring_is_amber_after_one_of_three_nodes_is_removed() -> None:
     summary = summarise_cluster(scene)
     assert summary.move.left == ("masterless-0",)
     assert {summary.status_role, *(arc.role for arc in summary.arcs)} == {"warn"}
-    assert "lack a replica" in panel_text(paint_screen("home", scene, 120, 36), "2 Ring")
+    assert "lack a replica" in panel_text(paint_screen("overview", scene, 120, 36), "2 Ring")
 
 
 def test_the_ring_tab_counts_the_removed_replica() -> None:
@@ -121,21 +121,21 @@ def test_the_forecast_names_no_more_nodes_than_replicas() -> None:
 
 def test_names_without_a_distinct_abbreviation_have_one_number_in_all_panels() -> None:
     names = ("a", *(f"{'x' * 20}{letter}{'x' * 20}" for letter in "ab"))
-    frame = paint_screen("home", failure(names)[0], 120, 36)
+    frame = paint_screen("overview", failure(names)[0], 120, 36)
     for title in ("2 Ring", "3 Membership"):
         assert re.findall(r"#\d", panel_text(frame, title))[:2] == ["#2", "#3"]
 
 
 def test_no_copy_is_drawn_for_a_partition_without_a_replica() -> None:
     cluster = SimulatedCluster(3, partitions=2, replicas=1).run("kill n1", 12)
-    messages = panel_text(paint_screen("home", cluster.scene, 170, 50), "4 Messages")
+    messages = panel_text(paint_screen("overview", cluster.scene, 170, 50), "4 Messages")
     assert "no reachable replica" in messages
     assert "copy" not in messages
 
 
 def test_selected_failed_and_new_nodes_keep_their_bars() -> None:
     cluster = SimulatedCluster(10, partitions=64).run(5, "add", 2, "kill n9", 2)
-    frame = paint_screen("home", replace(cluster.scene, selected="n10"), 80, 24)
+    frame = paint_screen("overview", replace(cluster.scene, selected="n10"), 80, 24)
     names = [bar["name"] for bar in BAR.finditer(panel_text(frame, "2 Ring"))]
     assert names[-3:] == ["n9", "n10", "n11"]
     assert "n8" not in names
@@ -153,7 +153,7 @@ def test_a_join_has_one_figure_and_several_sources() -> None:
 def test_the_remark_about_a_hint_is_nearest_to_its_holder(size) -> None:
     remarks = 0
     for scene in failure(ZONED):
-        lines = panel_text(paint_screen("home", scene, *size), "4 Messages").splitlines()
+        lines = panel_text(paint_screen("overview", scene, *size), "4 Messages").splitlines()
         centres = [name.start() + 2 for name in re.finditer(r"[abc]-0\d", lines[1])]
         for line in lines[2:]:
             if remark := re.search(
@@ -165,7 +165,7 @@ def test_the_remark_about_a_hint_is_nearest_to_its_holder(size) -> None:
 
 
 def test_a_narrow_matrix_has_distinct_headings() -> None:
-    matrix = panel_text(paint_screen("matrix", failure(ZONED)[0], 80, 24), "Membership views")
+    matrix = panel_text(paint_screen("members", failure(ZONED)[0], 80, 24), "Membership views")
     headings = next(line for line in matrix.splitlines()[1:] if "view" in line).split()[-6:]
     assert [each.replace("-", "") for each in headings] == [
         "a01",

@@ -55,7 +55,7 @@ def test_dead_node_leaves_four_views_a_hinted_write_and_the_steps() -> None:
     for size in SIZES:
         text = text_of(scene, size)
         assert len(re.findall("[╭├] [2-5] [RM]", text)) == 4
-        ring = panel_text(paint_screen("home", scene, *size), "2 Ring")
+        ring = panel_text(paint_screen("overview", scene, *size), "2 Ring")
         assert re.search(rf"\b{partition}\W+" + r"\W+".join(drawn.replicas), ring)
         assert scene.view.nodes[NodeId("n3")].gossip in text
         assert "leaves the ring" in text

@@ -22,7 +22,7 @@ def test_no_word_is_cut_during_a_split_and_its_heal(seed) -> None:
         cluster.run(command)
         for _ in range(14):
             cluster.advance(400 * MS)
-            lines = paint_screen("home", cluster.scene, 80, 24).lines()
+            lines = paint_screen("overview", cluster.scene, 80, 24).lines()
             assert [line for line in lines[2:] if re.search(r"\w…", line)] == []
 
 

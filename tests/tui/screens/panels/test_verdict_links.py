@@ -43,7 +43,7 @@ def test_each_figure_leads_to_the_screen_of_its_finding() -> None:
     ]
     assert ("n4", ScreenLink("node", node=N4)) in links
     assert ("0.42", ScreenLink("recovery", node=N4)) in links
-    assert ("3", ScreenLink("matrix", node=NodeId("n3"))) in links
+    assert ("3", ScreenLink("members", node=NodeId("n3"))) in links
     assert ("n3", ScreenLink("node", node=NodeId("n3"))) in links
     line = verdict(view_at(DEAD), DEAD)
     screens = {jump.screen for _, _, jump in status_line_links(line, TEXT_MAX, view_at(DEAD))}
@@ -54,10 +54,10 @@ def test_the_link_of_a_finding_overrides_its_code() -> None:
     view = view_at(DEAD)
     nodes = (NodeId("unknown"), N4)
     assert link_for_finding(Finding("split", "", nodes=nodes), view) == ScreenLink(
-        "matrix", node=N4
+        "members", node=N4
     )
-    assert link_for_finding(Finding("split", "", link="plots"), view) == ScreenLink("plots")
-    assert link_for_finding(Finding("split", "", link="later"), view) == ScreenLink("matrix")
+    assert link_for_finding(Finding("split", "", link="metrics"), view) == ScreenLink("metrics")
+    assert link_for_finding(Finding("split", "", link="later"), view) == ScreenLink("members")
     assert link_for_finding(Finding("answers-slow", "", nodes=nodes), view) == ScreenLink(
         "node", node=N4
     )

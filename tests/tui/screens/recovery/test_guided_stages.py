@@ -95,6 +95,6 @@ def test_verdict_says_whether_a_removal_left_the_replicas_complete(nodes: int) -
     ring = running_nodes(cluster)[0].placement.ring
     assert "n1" not in ring.members
     is_complete = all(len(owners) == 3 for owners in ring.owners)
-    verdict = paint_screen("home", in_step(cluster.scene, USUAL), *SMALL).lines()[0]
+    verdict = paint_screen("overview", in_step(cluster.scene, USUAL), *SMALL).lines()[0]
     assert "DEGRADED" in verdict
     assert ("Replicas are complete, but n1 is down." in verdict) == is_complete, verdict

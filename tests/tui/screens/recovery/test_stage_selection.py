@@ -107,7 +107,7 @@ def test_the_messages_of_a_stage_are_one_click_away(size: tuple[int, int]) -> No
     scene = replace(scene, stage=apply_click(ON_TAB, f"{STAGE_TARGET}dead", scene.view).stage)
     assert Button("only") in [hit.target for hit in paint(scene, *size).hits]
     ended = incident.stage("dead").ended
-    assert drawn_stage_messages(scene) == ScreenLink("flow", incident.subject, at=ended)
+    assert drawn_stage_messages(scene) == ScreenLink("messages", incident.subject, at=ended)
 
 
 @pytest.mark.slow

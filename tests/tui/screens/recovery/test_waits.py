@@ -23,7 +23,7 @@ pytestmark = pytest.mark.wording
 
 
 def overview(scene: Scene, width: int, height: int) -> str:
-    return "\n".join(paint_screen("home", scene, width, height).lines())
+    return "\n".join(paint_screen("overview", scene, width, height).lines())
 
 
 @pytest.mark.parametrize("second_fault", ["", "pause n4"])

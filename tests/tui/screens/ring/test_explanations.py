@@ -100,13 +100,13 @@ def test_result_ends_with_a_fault_or_another_ring(steps: tuple[str | int, ...]) 
     cluster = demo().run("add", 3)
     assert RESULT in shown(cluster.scene)
     assert RESULT not in shown(cluster.run(*steps).scene)
-    assert POINTER not in shown(cluster.scene, tab="home")
+    assert POINTER not in shown(cluster.scene, tab="overview")
 
 
 def test_join_after_a_recovery_has_a_result() -> None:
     scene = scene_after("kill n4", 2, "start n4", 4, "add", 2)
     assert RESULT in shown(scene)
-    assert POINTER in shown(scene, SIZES[0], "home")
+    assert POINTER in shown(scene, SIZES[0], "overview")
 
 
 def test_join_beside_a_drained_node_has_a_result() -> None:
@@ -123,13 +123,13 @@ def test_offers_lead_to_their_pictures_at_every_size() -> None:
     scene = scene_after("add", 12)
     for size in product((20, 50, 72, 80, 100, 160), (6, 16, 21, 24, 40)):
         rest = shown(scene, size)
-        assert RESULT in rest or POINTER not in shown(scene, size, "home"), size
+        assert RESULT in rest or POINTER not in shown(scene, size, "overview"), size
         assert RULE in shown(scene, size, partition=5) or OFFER not in rest, size
-    assert all(POINTER in shown(scene, size, "home") for size in SIZES)
+    assert all(POINTER in shown(scene, size, "overview") for size in SIZES)
 
 
 def test_slides_and_exports_offer_no_keys() -> None:
     scene = scene_after("add", 12)
     for changes in ({"source": ON_STAGE}, {"exported": True}):
         assert OFFER not in shown(scene, **changes)
-        assert POINTER not in shown(scene, tab="home", **changes)
+        assert POINTER not in shown(scene, tab="overview", **changes)

@@ -91,11 +91,11 @@ def test_marks_cover_no_name() -> None:
 @pytest.mark.wording
 def test_overview_has_the_marks_only_in_their_step() -> None:
     scene = marking("demo/cart")
-    large, small = ("\n".join(paint_screen("home", scene, *s).lines()) for s in (LARGE, SMALL))
+    large, small = ("\n".join(paint_screen("overview", scene, *s).lines()) for s in (LARGE, SMALL))
     assert "hash(demo/cart) = 44% of the ring" in large
     assert "hash(…/cart) = 44%" in small
     assert all("◆ 44%" in text and "0% ▶" in text for text in (large, small))
-    other_step = paint_screen("home", in_step(scene, StepPicture()), *LARGE)
+    other_step = paint_screen("overview", in_step(scene, StepPicture()), *LARGE)
     assert "%" not in "".join(other_step.lines())
 
 

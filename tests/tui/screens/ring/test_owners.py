@@ -136,10 +136,10 @@ def test_ring_with_nothing_to_show_gives_way_to_the_diagnosis(size: tuple[int, i
     cluster = ObservedCluster([NodeId(f"depot@10.77.0.{number}") for number in (1, 2, 3)])
     cluster.rings = {"orders": even_layout(cluster.names)}
     cluster.poll(2)
-    for screen in ("home", "flow", "rooms", "key", "plots"):
+    for screen in ("overview", "messages", "rooms", "key", "metrics"):
         text = "\n".join(paint_screen(screen, cluster.scene(), *size).lines())
         assert "⣿" not in text, screen
         assert not re.search(r"\w…[\d.]", text), screen
-    text = "\n".join(paint_screen("home", cluster.scene(), *size).lines())
+    text = "\n".join(paint_screen("overview", cluster.scene(), *size).lines())
     assert "Horde registry Shop.Registry" in text
     assert "Database orders, 8 shards × 3 copies" in text

@@ -234,6 +234,6 @@ def test_forecast_names_only_the_nodes_that_get_a_replica(fault: str) -> None:
 
 def test_a_sixth_node_leaves_room_for_the_slices_in_a_small_terminal() -> None:
     scene = cluster_after(*JOIN).scene
-    frame = paint_screen("home", scene, 80, 24)
+    frame = paint_screen("overview", scene, 80, 24)
     names = [hit for hit in frame.hits if isinstance(hit.target, str) and hit.x < SMALL[0]]
     assert len(names) == 24

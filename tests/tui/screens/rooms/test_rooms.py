@@ -251,7 +251,7 @@ def test_right_and_left_cycle_through_the_rooms_of_all_lanes() -> None:
 
 
 def test_on_other_screens_right_and_left_choose_a_node() -> None:
-    assert resolve_action("right", "home") == "next_node"
+    assert resolve_action("right", "overview") == "next_node"
     assert resolve_action("left", "compare") == "previous_node"
     assert resolve_action("right", "rooms") == "right"
 
@@ -277,7 +277,7 @@ def test_escape_clears_the_room_then_the_node_then_leaves_the_screen() -> None:
     for _ in range(3):
         selection = apply_shortcut(selection, "back", view, CALM)
         steps.append((selection.screen, selection.selected, selection.room))
-    assert steps == [("rooms", N4, ""), ("rooms", None, ""), ("home", None, "")]
+    assert steps == [("rooms", N4, ""), ("rooms", None, ""), ("overview", None, "")]
 
 
 def test_the_chosen_room_stands_out_without_colour() -> None:

@@ -36,7 +36,7 @@ def test_incidents_call_no_node_dead_from_inside_a_split() -> None:
 
 def test_overview_does_not_call_a_silent_node_dead() -> None:
     cluster = InspectedCluster(nodes=3, unreadable="n3", architecture="failover")
-    text = "\n".join(paint_screen("home", cluster.run("isolate n3", 20).scene, 120, 36).lines())
+    text = "\n".join(paint_screen("overview", cluster.run("isolate n3", 20).scene, 120, 36).lines())
     assert "n3 is unreachable, but the master" in text, text
 
 

@@ -124,7 +124,7 @@ def test_dual_master_time_equals_the_overlap_of_leaderships() -> None:
 
 # --- screens -------------------------------------------------------------------------------------
 
-PAINTERS: dict[str, Paint] = {"home": home.paint, "ring": ring.paint, "matrix": matrix.paint}
+PAINTERS: dict[str, Paint] = {"overview": home.paint, "ring": ring.paint, "members": matrix.paint}
 
 
 @pytest.mark.wording

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.slow
 
 
 def split_after_a_kill(architecture: ArchitectureName) -> list[Scene]:
-    scenario = Scenario(("kill n3", 2, "partition n1,n2", 5), architecture=architecture)
+    scenario = Scenario(("kill n3", 2, "split n1,n2", 5), architecture=architecture)
     return list(ScenarioRun(scenario).scenes())[2:]
 
 

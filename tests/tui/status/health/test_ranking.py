@@ -72,18 +72,18 @@ def test_text_omits_the_state_of_a_node_that_the_adapter_explains() -> None:
     assert "".join(summary_lines(view, NOW)).count(E1) == 1
 
 
-@pytest.mark.parametrize("tab", ["home", "recovery"])
+@pytest.mark.parametrize("tab", ["overview", "recovery"])
 def test_80_columns_keep_the_cause_and_the_step_of_the_leading_problem(tab) -> None:
     lines = paint_screen(tab, Scene(with_dead_member(DEAD, FULL), NOW), 80, 24).lines()
     assert f"{FULL.impact}: {FULL.cause}" in f"{lines[1].rstrip()} {lines[2].strip()}"
-    title = "Recovery" if tab == "home" else "Next"
+    title = "Recovery" if tab == "overview" else "Next"
     top = max(y for y, line in enumerate(lines) if line.startswith("╭") and title in line)
     assert FULL.next_step in " ".join(line.strip("│ ") for line in lines[top:])
 
 
 def test_second_row_of_the_banner_moves_the_click_targets() -> None:
     long = replace(FULL, impact="All writes are rejected, because a member has raised NOSPACE")
-    frame = paint_screen("home", Scene(with_dead_member(long), NOW), 80, 24)
+    frame = paint_screen("overview", Scene(with_dead_member(long), NOW), 80, 24)
     lines = frame.lines()
     assert len(lines) == 24
     assert target_at(frame, lines[2].index(E2), 2) == ScreenLink("node", node=E2)
@@ -94,7 +94,7 @@ def test_second_row_of_the_banner_moves_the_click_targets() -> None:
 def test_recovery_grows_for_a_long_step() -> None:
     step = ", and then ".join(f"defragment member number {number}" for number in range(5))
     view = with_dead_member(replace(FULL, next_step=step))
-    lines = paint_screen("home", Scene(view, NOW), 80, 24).lines()
+    lines = paint_screen("overview", Scene(view, NOW), 80, 24).lines()
     assert f"Action needed: {step}." in " ".join(line.strip("│ ") for line in lines)
 
 
@@ -104,7 +104,7 @@ def test_countdown_does_not_displace_the_step() -> None:
     scene = replace(
         scene, view=replace(scene.view, adapter_findings=(replace(FULL, next_step="wait"),))
     )
-    text = "\n".join(paint_screen("home", scene, 80, 24).lines())
+    text = "\n".join(paint_screen("overview", scene, 80, 24).lines())
     assert "→ Wait." in text
     assert "leaves the ring" in text
 
@@ -120,14 +120,14 @@ def test_layout_of_the_verdict_compares_no_code() -> None:
 @pytest.mark.slow
 @pytest.mark.wording
 def test_overview_omits_the_rooms_of_the_quiz_until_the_user_selects_one() -> None:
-    scene = SimulatedCluster(rooms=8, answers_per_s=4).run("partition n1,n2", 5).scene
+    scene = SimulatedCluster(rooms=8, answers_per_s=4).run("split n1,n2", 5).scene
 
     def banner(tab, scene: Scene) -> str:
         return paint_screen(tab, scene, 200, 55).lines()[1]
 
-    assert "room" not in banner("home", scene)
+    assert "room" not in banner("overview", scene)
     assert "room" in banner("rooms", scene)
-    assert "room" in banner("home", replace(scene, room="room-1"))
+    assert "room" in banner("overview", replace(scene, room="room-1"))
 
 
 def test_missing_replicas_precede_an_instability_that_is_over() -> None:

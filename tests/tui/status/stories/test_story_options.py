@@ -135,16 +135,16 @@ def test_zoom_keeps_the_selected_step_and_cycles_back() -> None:
 
 def test_escape_clears_the_story_then_the_filter_then_leaves_the_screen() -> None:
     scene = missed()
-    selection = Selection(screen="flow", look=scene.story_selection)
+    selection = Selection(screen="messages", look=scene.story_selection)
     selection = apply_shortcut(selection, "only", scene.view, scene.now)
     selection = apply_shortcut(selection, "back", scene.view, scene.now)
     assert selection.look.story is None
     assert selection.look.only is not None
     selection = apply_shortcut(selection, "back", scene.view, scene.now)
     assert selection.look == EMPTY_SELECTION
-    assert selection.screen == "flow"
+    assert selection.screen == "messages"
     assert undo_selection(selection.look) is None
-    assert apply_shortcut(selection, "back", scene.view, scene.now).screen == "home"
+    assert apply_shortcut(selection, "back", scene.view, scene.now).screen == "overview"
 
 
 KEYS: list[Action] = ["only", "gossip", "turn", "zoom", "next_node", "right", "older", "back"]
@@ -155,9 +155,9 @@ def test_story_paints_after_any_keys_at_any_size(
     pressed: list[Action], width: int, height: int
 ) -> None:
     seen, now = view()
-    selection = Selection(screen="flow", look=TraceSelection())
+    selection = Selection(screen="messages", look=TraceSelection())
     for action in pressed:
-        selection = replace(apply_shortcut(selection, action, seen, now), screen="flow")
+        selection = replace(apply_shortcut(selection, action, seen, now), screen="messages")
     scene = Scene(seen, now, can_inject_faults=True, story_selection=selection.look)
     assert_known_roles(paint(scene, width, height))
 

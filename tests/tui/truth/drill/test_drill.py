@@ -137,7 +137,7 @@ def test_long_names_leave_room_for_the_effect_on_clients() -> None:
     view = cluster.view_from(Vantage("own side", frozenset({"n2", "n3"})))
     renamed = re.sub(rb'"n(\d)"', rb'"orders-fra-0\1"', json.encode(view))
     scene = Scene(json.decode(renamed, type=ClusterView), cluster.now)
-    banner = " ".join(" ".join(paint_screen("home", scene, 80, 24).lines()[1:3]).split())
+    banner = " ".join(" ".join(paint_screen("overview", scene, 80, 24).lines()[1:3]).split())
     assert re.search("orders-fra-03 are stopped or cut off.*orders-fra-01.* fail", banner)
 
 
@@ -146,7 +146,7 @@ def test_a_banner_about_lost_data_has_the_effect_on_clients() -> None:
     cluster = cluster_after("split n1", "heal", architecture="failover")
     for effect in ("can read and write", "writes fail"):
         scene = Scene(cluster.view_from(ALL, is_dashboard=True), cluster.now)
-        banner = " ".join(" ".join(paint_screen("home", scene, 80, 24).lines()[1:4]).split())
+        banner = " ".join(" ".join(paint_screen("overview", scene, 80, 24).lines()[1:4]).split())
         assert re.search(f"(DATA LOSS|UNAVAILABLE).*{effect}", banner), banner
         assert effect in status_of(cluster).verdict
         assert (cluster.probe()["n1"] == SERVED) == ("fail" not in effect)
@@ -187,5 +187,5 @@ def test_full_disk_of_the_only_node_is_an_alarm() -> None:
     assert [node.state for node in status_of(cluster).nodes] == ["refusing"]
     assert not status_of(cluster).fine
     view = cluster.view_from(ALL, is_dashboard=True)
-    text = "\n".join(paint_screen("home", Scene(view, cluster.now), 120, 36).lines())
+    text = "\n".join(paint_screen("overview", Scene(view, cluster.now), 120, 36).lines())
     assert "No recovery is running." in text

@@ -121,7 +121,7 @@ def test_failures_at_an_unstable_node_are_no_outage_and_are_not_dismissed() -> N
         incident = scene_incident(Scene(cluster.view, cluster.now))
         assert incident is None or incident.subjects == ("n3",)
     assert failing_s
-    screen = paint_screen("home", Scene(cluster.view, cluster.now), 120, 36)
+    screen = paint_screen("overview", Scene(cluster.view, cluster.now), 120, 36)
     assert "n3" in next(line for line in screen.lines() if "Recovery ─" in line)
     assert {each.subject for each in cluster.view.incidents} > {"n3"}
     assert "UNAVAILABLE" not in {
@@ -158,7 +158,7 @@ def test_a_group_behind_a_flapping_uplink_is_named_and_marked(is_read) -> None:
     (period,) = listing(cluster)[0].unstable_periods
     assert (period.kind, period.nodes) == ("group", ("n4", "n5"))
     for size in ((120, 36), (80, 24)):
-        frame = paint_screen("home", Scene(cluster.view, cluster.now), *size)
+        frame = paint_screen("overview", Scene(cluster.view, cluster.now), *size)
         titles = {name: rows[0] for name, rows in cards(frame).items()}
         assert {name for name, title in titles.items() if title != name} == {"n4", "n5"}
         fills = {
@@ -241,5 +241,5 @@ def test_only_the_own_dashboard_omits_the_restarts_of_a_demo() -> None:
     own = Scene(view, cluster.now, source="demo", can_inject_faults=True)
     assert own.is_own_demo
     for scene in (own, replace(own, can_inject_faults=False)):
-        banner = banner_of(paint_screen("home", scene, 120, 36))
+        banner = banner_of(paint_screen("overview", scene, 120, 36))
         assert ("restarted" in banner.text) == (scene is not own)

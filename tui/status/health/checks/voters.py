@@ -294,7 +294,7 @@ def _missing_voter_alarm(view: ClusterView, electorate: _Electorate) -> Finding 
         next_step=f"start {joined(names)}, or check --join and the network if already started",
         short_text=f"{_founders_with_verb(names, 'has', 'have')} not joined",
         short_step=f"start {singular_or_plural(names, 'it', 'them')} before you stop another node",
-        link_screen="matrix",
+        link_screen="members",
         must_start=names,
     )
 
@@ -317,7 +317,7 @@ def _cannot_vote_alarm(view: ClusterView, electorate: _Electorate, now: int) -> 
         next_step=f"keep all founders running until {command} exits with 0",
         short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no vote yet",
         short_step="don't stop another node until the copy is complete",
-        link_screen="matrix",
+        link_screen="members",
     )
 
 

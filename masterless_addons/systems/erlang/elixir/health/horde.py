@@ -60,7 +60,7 @@ def _check_quorum(instances: HordeByNode) -> Finding | None:
         next_step=f"start or reconnect {joined(missing)}" if missing else "",
         short=f"{horde.label} has no quorum",
         subcode="horde-no-quorum",
-        link="matrix",
+        link="members",
     )
 
 
@@ -103,7 +103,7 @@ def _check_member_agreement(states: AppStates, instances: HordeByNode) -> Findin
         short=f"The members of {horde.label} differ",
         short_step="" if is_listed or horde.is_registry else "call Horde.Cluster.set_members/2",
         subcode="horde-members-differ",
-        link="matrix",
+        link="members",
     )
 
 
@@ -130,7 +130,7 @@ def _check_horde_running(states: AppStates, instances: HordeByNode) -> Finding |
         tuple(nodes),
         next_step="check the log for a crash",
         subcode="horde-not-running",
-        link="matrix",
+        link="members",
     )
 
 
@@ -152,5 +152,5 @@ def _check_absent_members(
         nodes=tuple(absent),
         next_step=f"start {pronoun}, or remove {pronoun} from the members",
         subcode="horde-member-absent",
-        link="matrix",
+        link="members",
     )

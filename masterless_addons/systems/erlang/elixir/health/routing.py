@@ -63,7 +63,7 @@ def _check_pool_sizes(
         next_step="set the same pool_size on every node",
         short=f"The pools of {name} differ",
         subcode="pubsub-pools-differ",
-        link="matrix",
+        link="members",
     )
 
 
@@ -92,7 +92,7 @@ def _check_shard_members(
         tuple(sorted({node for pair in unaware for node in pair})),
         short=f"The shards of {name} differ",
         subcode="pubsub-members-differ",
-        link="matrix",
+        link="members",
     )
 
 

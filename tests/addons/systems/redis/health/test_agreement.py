@@ -126,7 +126,7 @@ async def test_banner_wraps_to_name_both_failed_replicas(cluster) -> None:
     stop_replica(cluster, 7804)
     stop_replica(cluster, 7805)
     await cluster.look(3)
-    banner = "".join(paint_screen("home", cluster.observations[-1].scene, 80, 24).lines()[1:3])
+    banner = "".join(paint_screen("overview", cluster.observations[-1].scene, 80, 24).lines()[1:3])
     assert "r7804" in banner
     assert "r7805" in banner
     assert "╭" not in banner

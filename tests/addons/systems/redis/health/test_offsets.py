@@ -123,7 +123,7 @@ async def test_rows_events_and_checks_all_show_an_outdated_replica(cluster: Reco
     await diagnose(cluster)
     seen = cluster.observations[-1]
     assert any(line.split()[:2] == ["r7804", "outdated"] for line in status_text(seen.status))
-    for screen, expected in (("home", "◐ outdated"), ("recovery", "r7804 outdated")):
+    for screen, expected in (("overview", "◐ outdated"), ("recovery", "r7804 outdated")):
         frame = paint_screen(screen, seen.scene, 120, 36)
         assert expected in "\n".join("".join(row) for row in frame.chars)
     cluster.answers[REPLICA].info["slave_repl_offset"] = "1001"
@@ -188,7 +188,7 @@ async def test_disconnected_replica_is_outdated_even_if_no_client_writes(cluster
 
 async def test_diagnosis_has_a_green_mark_only_while_the_cluster_is_healthy(cluster):
     def heading() -> str:
-        lines = paint_screen("home", cluster.observations[-1].scene, 120, 36).lines()
+        lines = paint_screen("overview", cluster.observations[-1].scene, 120, 36).lines()
         return next(line for line in lines if "╭ Diagnosis" in line).partition("Diagnosis")[2]
 
     cluster.answers[MASTER].info["master_repl_offset"] = "1000"
