@@ -81,6 +81,7 @@ _ACTIONS: Final = {
     "lose": "the packet loss to change",
     "mend": "the network to heal",
     "merge": "the rooms to merge",
+    "partition": "the network to split",
     "pause": "{0} to freeze",
     "play": "the experiment to finish",
     "put": "the answers to be written",

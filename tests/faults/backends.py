@@ -78,13 +78,13 @@ class Simulator:
 
 
 class PublicSimulation:
-    supported = frozenset({"kill", "wipe", "start", "pause", "resume", "partition", "heal", "add"})
+    supported = frozenset({"kill", "wipe", "start", "pause", "resume", "split", "heal", "add"})
 
     def __init__(self) -> None:
         self._simulation = Simulation(NODES, seed=1)
 
     async def apply(self, request: FaultAction) -> None:
-        method = "split" if request.order == "partition" else request.order
+        method = request.order
         getattr(self._simulation, method)(*request.nodes)
 
     async def observe(self) -> Effects:

@@ -21,7 +21,7 @@ from tui.cli.commands.sim_recording import (
 from tui.cli.errors import CommandError
 
 RELEASED_ABBREVIATIONS = (
-    "ki|ll n3", "st|art n3", "pau|se n3", "i|solate n3", "cu|t n1 n2", "par|tition n1", "spl|it n1",
+    "ki|ll n3", "st|art n3", "pau|se n3", "i|solate n3", "cu|t n1 n2", "spl|it n1",
     "hea|l", "ad|d", "u|ndo", "lo|se 20%", "sl|ow n1 2s",
 )  # fmt: skip
 """The bar follows the shortest prefix that any release accepted."""
@@ -45,7 +45,7 @@ def test_released_abbreviations_keep_their_meaning(marked: str) -> None:
         assert parse(f"2 {verb[:length]} {arguments}") == parse(f"2 {verb} {arguments}")
 
 
-@pytest.mark.parametrize("word", ["w", "wip", "dr", "lea", "res", "pa"])
+@pytest.mark.parametrize("word", ["w", "wip", "dr", "lea", "res"])
 def test_risky_or_ambiguous_abbreviation_is_rejected(word: str) -> None:
     assert error_of(f"2 {word} n1")
 

@@ -18,7 +18,7 @@ from pathlib import Path
 from cluster.lab.processes import CleanupProcess
 
 cleanup = CleanupProcess()
-cleanup.directory(Path(sys.argv[1]))
+cleanup.register_directory(Path(sys.argv[1]))
 cleanup.register(int(sys.argv[2]))
 print(cleanup.pid, flush=True)
 os.kill(os.getpid(), signal.SIGKILL)

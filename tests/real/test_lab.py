@@ -65,10 +65,10 @@ async def test_undo_restarts_a_killed_node_with_the_same_identity(rig: Rig) -> N
     assert N2 in rig.lab.next_undo_label()
     await rig.lab.undo()
     after = rig.lab.nodes.process(N2).ready
-    assert (after.name, after.gossip, after.window, after.data) == (
+    assert (after.name, after.gossip, after.http_address, after.data) == (
         before.name,
         before.gossip,
-        before.window,
+        before.http_address,
         before.data,
     )
     assert after.pid != before.pid
@@ -103,14 +103,14 @@ async def test_invalid_actions_raise_classified_errors(rig: Rig) -> None:
 async def test_node_restarts_on_new_ports_if_its_ports_are_taken(rig: Rig) -> None:
     before = rig.lab.nodes.process(N2).ready
     await rig.lab.kill(N2)
-    host, _, port = before.window.rpartition(":")
+    host, _, port = before.http_address.rpartition(":")
     with socket.socket() as other_program:
         other_program.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         other_program.bind((host, int(port)))
         other_program.listen()
         await rig.lab.restart(N2)
         after = rig.lab.nodes.process(N2).ready
-    assert after.window != before.window
+    assert after.http_address != before.http_address
     assert after.data == before.data
 
 

@@ -95,7 +95,7 @@ def test_standard_output_stays_empty_without_json_errors(
     assert (output.out, output.err.count("\n")) == ("", 1)
 
 
-@pytest.mark.parametrize("taken", ["gossip", "window"])
+@pytest.mark.parametrize("taken", ["gossip", "http"])
 def test_port_in_use_prints_one_line_and_exits_with_1(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], taken: str
 ) -> None:
@@ -246,7 +246,7 @@ def _is_running(pid: int) -> bool:
         ({"gossip": "192.0.2.1:1", "secret_file": "s"}, []),
         ({"gossip": "192.0.2.1:1"}, ["--secret-file", "192.0.2.1:1"]),
         (
-            {"gossip": "192.0.2.1:1", "window": "192.0.2.1:2"},
+            {"gossip": "192.0.2.1:1", "http": "192.0.2.1:2"},
             ["--secret-file", "--token-file", "192.0.2.1:1", "192.0.2.1:2"],
         ),
     ],

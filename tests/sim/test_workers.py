@@ -29,11 +29,11 @@ class Sum(Struct):
     terms: list[int]
 
 
-def add(order: Sum, tell: ProgressCallback) -> int:
+def add(order: Sum, on_progress: ProgressCallback) -> int:
     if not order.terms:
         raise WorkFailedError("there is nothing to add")
     for term in order.terms:
-        tell(f"adds {term}")
+        on_progress(f"adds {term}")
     return sum(order.terms)
 
 

@@ -21,7 +21,7 @@ from talk.pictures.schematics.final_design import HOMES, OWNERS, ROOM
 PROJECT = Path(__file__).parents[2] / "talk" / "elixir"
 WITHIN_S = 540
 RESTART_AND_SPLIT = (
-    "--rate 5 --inject 1 leave n3 --inject 4 start n3 --inject 8 partition n1 --inject 15 heal"
+    "--rate 5 --inject 1 leave n3 --inject 4 start n3 --inject 8 split n1 --inject 15 heal"
 )
 PRINT_SETTINGS_AND_CRASH = (
     "erlang:display({application:get_env(kernel, net_ticktime), "

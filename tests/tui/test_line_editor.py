@@ -85,9 +85,9 @@ def test_tab_cycles_through_completions() -> None:
 
 
 def test_unique_completion_appends_a_space() -> None:
-    console = at_work("ma")
+    console = at_work("mem")
     console.handle_key("tab", None)
-    assert shown(console) == "matrix "
+    assert shown(console) == "members "
 
 
 def test_a_filter_is_not_completed_and_has_a_history_of_its_own() -> None:

@@ -100,7 +100,7 @@ def test_converged_waits_for_a_disagreement_that_the_fault_left() -> None:
     run = split_run()
     run.lab(FaultHealed("partition", C, (A, B)))
     run.poll(findings=(HORDE,))
-    for name in ("home", "recovery"):
+    for name in ("overview", "recovery"):
         assert "▸ Converged" in run.screen(name)
         assert "recovered" not in run.screen(name)
     run.poll()
@@ -115,14 +115,14 @@ def test_converged_waits_for_a_problem_that_is_being_confirmed(unconfirmed: dict
     run = split_run()
     run.lab(FaultHealed("partition", C, (A, B)))
     run.poll(**unconfirmed)
-    assert "▸ Converged" in run.screen("home")
-    assert "RECOVERING" in run.screen("home")
-    assert "recovered" not in run.screen("home")
+    assert "▸ Converged" in run.screen("overview")
+    assert "RECOVERING" in run.screen("overview")
+    assert "recovered" not in run.screen("overview")
     for _ in range(2):
         run.poll()
-        assert "✓ Converged" in run.screen("home")
+        assert "✓ Converged" in run.screen("overview")
     run.poll(**unconfirmed)
-    assert "✓ Converged" in run.screen("home"), "a later problem isn't a part of the incident"
+    assert "✓ Converged" in run.screen("overview"), "a later problem isn't a part of the incident"
 
 
 @pytest.mark.parametrize("paused", [(C,), (B, C)])
@@ -133,21 +133,21 @@ def test_paused_node_is_dead_only_in_the_opinion_of_its_peers(paused: tuple[Node
         run.lab(ProcessObserved(name, "paused", 7, UNKNOWN_ADDRESS))
     run.poll((NAMES[: -len(paused)],))
     for size in ((120, 36), (80, 24)):
-        for name in ("home", "ring", "recovery", "node"):
+        for name in ("overview", "ring", "recovery", "node"):
             rows = run.screen(name, size, C).splitlines()
             assert "paused" in rows[1]
             assert not re.search(r"(is|are) dead|Dead|DEAD|n3\S* +✕ dead", "\n".join(rows))
     for name in paused:
         run.lab(ProcessObserved(name, "running", 7, UNKNOWN_ADDRESS))
     run.poll((NAMES[: -len(paused)],))
-    assert not re.search(r"(is|are) dead", " ".join((run.screen("home"), *run.texts("alarm"))))
+    assert not re.search(r"(is|are) dead", " ".join((run.screen("overview"), *run.texts("alarm"))))
 
 
 def test_split_leads_the_verdict_and_is_ended_by_a_heal() -> None:
     run = split_run((HORDE,))
-    assert "Shop.Carts" not in run.screen("home", (80, 24)).splitlines()[1]
-    assert "heal the network" in run.screen("home")
-    assert "cookies" not in run.screen("home")
+    assert "Shop.Carts" not in run.screen("overview", (80, 24)).splitlines()[1]
+    assert "heal the network" in run.screen("overview")
+    assert "cookies" not in run.screen("overview")
 
 
 def test_isolation_is_one_incident_of_the_isolated_node() -> None:
@@ -161,8 +161,8 @@ def test_status_is_not_recommended_without_an_address() -> None:
     run = Run()
     long = replace(HORDE, cause="a long cause " * 40, next_step="a long step " * 40)
     run.poll(findings=(long,))
-    assert "Action needed" in run.screen("home", (80, 24))
-    assert "status" not in run.screen("home", (80, 24))
+    assert "Action needed" in run.screen("overview", (80, 24))
+    assert "status" not in run.screen("overview", (80, 24))
 
 
 @pytest.mark.parametrize(("state", "step"), [("paused", "resume"), ("gone", "start")])
@@ -172,7 +172,7 @@ def test_stopped_node_gets_the_step_that_ends_the_fault(
     run = Run()
     run.lab(ProcessObserved(C, state, 7, UNKNOWN_ADDRESS))
     run.poll(((A, B),))
-    assert f"Action needed: {step} {C}." in run.screen("home")
+    assert f"Action needed: {step} {C}." in run.screen("overview")
 
 
 def test_alarms_are_cleared_in_the_words_that_raised_them() -> None:
@@ -297,7 +297,7 @@ def test_verdict_about_duplicates_names_the_node_that_is_cut_off(registry: str, 
     duplicates = {(registry, f":cart{n}"): (NAMES[n % 2], C) for n in range(count)}
     run = split_run(tuple(finding for _, finding in duplicate_name_findings(states, duplicates)))
     for size in ((120, 36), (80, 24)):
-        banner, _, _ = run.screen("home", size).partition("\n╭")
+        banner, _, _ = run.screen("overview", size).partition("\n╭")
         assert C in banner
 
 

@@ -28,12 +28,12 @@ from tui.cli.errors import CommandError
 def test_standard_series_ends_every_fault_and_outlasts_the_tick_time() -> None:
     steps = default_fault_steps(BeamOptions(Path(), nodes=2, tick_s=None))
     assert [step.fault.order for step in steps if not step.settles] == [
-        "kill", "leave", "leave", "partition", "pause",
+        "kill", "leave", "leave", "split", "pause",
     ]  # fmt: skip
     assert [step.fault.order for step in steps[1::2] if step.settles] == [
         "start", "start", "start", "heal", "resume",
     ]  # fmt: skip
-    assert all(step.hold_s > 75 for step in steps if step.fault.order in ("pause", "partition"))
+    assert all(step.hold_s > 75 for step in steps if step.fault.order in ("pause", "split"))
 
 
 @pytest.mark.parametrize(("count", "minorities"), [(2, []), (3, []), (5, [("n5", "n4")])])
@@ -47,7 +47,7 @@ def test_series_for_a_workload_kills_and_splits_off_each_node(
         nodes = tuple(name.partition("@")[0] for name in first.fault_for(names[::-1]).nodes)
         targets.setdefault(first.fault.order, []).append(nodes)
     assert targets["kill"] == [(name,) for name in names]
-    assert targets["partition"] == [*targets["kill"], *minorities]
+    assert targets["split"] == [*targets["kill"], *minorities]
 
 
 def test_rolling_restart_is_audited_only_at_its_end() -> None:
@@ -58,7 +58,7 @@ def test_rolling_restart_is_audited_only_at_its_end() -> None:
 @pytest.mark.parametrize(("nodes", "minority"), [("ba", "b"), ("bca", "b"), ("caebd", "ca")])
 def test_standard_split_cuts_off_the_busiest_nodes(nodes: str, minority: str) -> None:
     steps = default_fault_steps(BeamOptions(Path(), nodes=len(nodes)))
-    split = next(step for step in steps if step.fault.order == "partition")
+    split = next(step for step in steps if step.fault.order == "split")
     assert split.fault_for(list(map(NodeId, nodes))).nodes == tuple(minority)
 
 
@@ -193,6 +193,6 @@ def test_split_has_that_name_in_text_and_its_released_name_in_json() -> None:
     failure = Failure("not-settled", "split brain", fault)
     result = CheckResult(False, "", [], [], [], 4, [], failures=[failure], injected=[fault])
     document = json.loads(result_to_json(result))
-    assert document["injected"] == ["split n2@127.0.0.1, heal"]
+    assert document["injected"] == ["partition n2@127.0.0.1, heal"]
     assert document["failures"][0]["fault"] == document["injected"][0]
     assert document["failures"][0]["text"] == "split brain"

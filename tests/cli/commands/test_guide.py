@@ -69,25 +69,9 @@ def test_help_resolves_pages_commands_and_terms(
     assert expected in run(capsys, "help", topic)
 
 
-@pytest.mark.parametrize(
-    ("earlier", "current"),
-    [
-        ("tabs", "dashboard/tabs"),
-        ("./docs/step-mode.md", "guide/step-mode"),
-        ("docs/mix.md#inject-faults", "elixir/mix#inject-faults"),
-        ("docs/mix.md#check-recovery-in-ci", "elixir/mix-workload"),
-        ("docs/mix.md#no-such-heading", "elixir/mix"),
-    ],
-)
-def test_help_shows_the_page_that_replaced_an_earlier_address(
-    earlier: str, current: str, capsys: pytest.CaptureFixture[str]
-) -> None:
-    assert run(capsys, "help", earlier) == run(capsys, "help", current)
-
-
 def test_help_shows_only_the_section_of_an_anchor(capsys: pytest.CaptureFixture[str]) -> None:
     page = "elixir/mix"
-    assert masterless.main(["help", "docs/mix-messages.md"]) == 0
+    assert masterless.main(["help", "docs/elixir/mix.md#follow-your-applications-messages"]) == 0
     section = capsys.readouterr().out.split()
     assert masterless.main(["help", page]) == 0
     whole = capsys.readouterr().out.split()

@@ -54,7 +54,7 @@ INVALID_ARGUMENTS = [
     (["--inject", "kill", "n3"], "must be a time in seconds"),
     (["--inject", "5", "kill", "n4"], "Unknown node 'n4'. The nodes are: n1, n2, n3"),
     (["--inject", "5", "ring"], "Unknown fault 'ring'"),
-    (["--inject", "5", "partition", "n1,n2,n3"], "nodes on both sides"),
+    (["--inject", "5", "split", "n1,n2,n3"], "nodes on both sides"),
     (["--inject", "9", "heal"], "the run ends after 9 s"),
     (["--check"], "cannot be used with --record"),
     (["--serve", "0"], "cannot be used with --serve"),

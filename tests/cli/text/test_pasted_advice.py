@@ -48,7 +48,7 @@ def test_forget_names_a_running_node_and_is_not_the_first_step() -> None:
     assert arguments == ["forget", "--at", view.nodes["n2"].window, "n1", "n4"]
     steps = advice_steps(view, cluster.now)
     assert (steps[0].is_destructive, steps[-1].is_destructive) == (False, True)
-    screen = paint_screen("home", Scene(view, cluster.now), 120, 36)
+    screen = paint_screen("overview", Scene(view, cluster.now), 120, 36)
     assert all(line.count("`") % 2 == 0 for line in screen.lines())
 
 

@@ -70,7 +70,7 @@ def test_going_back_neither_repeats_an_action_nor_changes_an_answer() -> None:
 
 
 def test_split_can_be_entered_from_either_side() -> None:
-    split, members = Act("partition", ("n1,n2",)), ("n1", "n2", "n3")
+    split, members = Act("split", ("n1,n2",)), ("n1", "n2", "n3")
     assert matches_fault(split, parse_fault("split n2 n1"), members)
     assert matches_fault(split, parse_fault("split n3"), members)
     assert not matches_fault(split, parse_fault("split n1"), members)

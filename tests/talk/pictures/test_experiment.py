@@ -35,7 +35,7 @@ def test_every_split_of_five_nodes_has_the_same_small_side() -> None:
         slide.number: act.args[-1]
         for slide in filter(is_in_main_sequence, deck_at(Path(BUNDLED_DECK)).slides)
         for act in slide_actions(slide)
-        if act.verb == "partition" or act.args[:1] == ("split",)
+        if act.verb == "split" or act.args[:1] == ("split",)
     }
     assert sides == dict.fromkeys((10, 13, 19, 20, 26), ",".join(SMALL_SIDE))
 

@@ -247,7 +247,7 @@ def test_animation_starts_before_the_first_mark(
     _head, first, *rest = map(json.loads, file.read_text().splitlines())
     assert "HEALTHY" in first[2]
     assert "DEGRADED" in "".join(output for _at, _o, output in rest)
-    assert "home, 3 s" in capsys.readouterr().out
+    assert "overview, 3 s" in capsys.readouterr().out
 
 
 @pytest.mark.slow

@@ -85,10 +85,10 @@ def test_no_command_bypasses_the_stored_route(
 
 
 @pytest.mark.parametrize("line", ['via = "ssh://-v"', "via = 1", 'map = "a=b"', 'map = ["a"]'])
-def test_invalid_stored_route_is_reported_with_its_line(line: str, configuration: Path, capsys):
+def test_invalid_stored_route_is_reported_with_its_key(line: str, configuration: Path, capsys):
     configuration.write_text(f'[clusters.prod]\naddress = "redis://db"\n{line}\n')
     assert masterless.main(["status", "prod"]) == 2
-    assert "line 3" in capsys.readouterr().err
+    assert line.split()[0] in capsys.readouterr().err
 
 
 def test_python_api_reports_the_route_and_a_closed_mapped_port(closed_port: int) -> None:
