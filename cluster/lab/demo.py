@@ -305,7 +305,7 @@ STANDARD_INPUT = 0
 
 class UpOptions(Struct, frozen=True):
     nodes: int
-    profile: ProfileName = "demo"
+    profile: ProfileName = "local"
     data: str = ""
     cluster: str = ""
     allow_faults: bool = False

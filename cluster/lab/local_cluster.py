@@ -69,6 +69,7 @@ class LocalCluster:
                 check_path(name, path)
         options = LabOptions(
             nodes=nodes,
+            profile="local",
             architecture=architecture,
             reopen=True,
             rooms=os.path.abspath(rooms) if rooms else "",

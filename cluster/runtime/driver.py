@@ -18,7 +18,7 @@ from random import Random
 from typing import TYPE_CHECKING, Final, Protocol
 
 from cluster.analysis.totals import NodeTotals
-from cluster.config import Config, TimeUs
+from cluster.config import SECOND, Config, TimeUs
 from cluster.effects import (
     CancelTimer,
     DeliverToListeners,
@@ -100,6 +100,8 @@ if TYPE_CHECKING:
 PULSE: Final[TimerKey] = ("pulse",)
 CLIENTS_MAX: Final = 512
 WARNINGS_MAX: Final = 32
+WAIT_WARNING_US: Final = 3 * SECOND
+"""Time after which an empty node logs what it awaits. Nodes that start together wait more briefly."""
 
 _STOPPED: Final = Refusal(
     503, "stopped", "This node is shutting down. Send the request to another node."
@@ -163,6 +165,7 @@ class Driver:
     ) -> None:
         self.name = name
         self.epoch = store.epoch
+        self._waiting_since = 0
         self.config = config
         self.log = FactLog(config.observe.log_facts_max)
         self._incident_facts = IncidentFacts(config.observe.record_facts_max)
@@ -325,8 +328,20 @@ class Driver:
         self.totals.apply_fact(fact)
         if type(fact.payload) is MessageDropped and fact.payload.reason == "foreign":
             self._warn_once(fact.payload.detail)
-        elif type(fact.payload) is PulseReported and fact.payload.options_warning:
-            self._warn_once(fact.payload.options_warning)
+        elif type(fact.payload) is PulseReported:
+            self._warn_about_report(fact.payload, fact.at)
+
+    def _warn_about_report(self, report: PulseReported, time_us: int) -> None:
+        if report.options_warning:
+            self._warn_once(report.options_warning)
+        if not report.rejoin_wait:
+            return
+        self._waiting_since = self._waiting_since or time_us
+        if time_us - self._waiting_since >= WAIT_WARNING_US:
+            self._warn_once(
+                f"this node is out of service, because {report.rejoin_wait}. Start those nodes, or "
+                "correct --join."
+            )
 
     def _halt(self, halt: Halt) -> None:
         if self.halted.done():

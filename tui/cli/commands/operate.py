@@ -118,12 +118,18 @@ def transfers_command(args: argparse.Namespace) -> ExitStatus:
 
 def plan_command(args: argparse.Namespace) -> ExitStatus:
     """Print how data would move if nodes joined or were drained. Return exit status 1 if the change
-    would reduce the number of replicas.
+    would reduce the number of replicas, would be refused, or would wait for a node.
     """
     from cluster.store.ring import PlanError
     from cluster.values.members import NodeId
     from tui.cli.text.json_text import to_json
-    from tui.cli.text.partitions import plan_json, plan_rebalance, plan_text, receiver_warnings
+    from tui.cli.text.partitions import (
+        plan_json,
+        plan_rebalance,
+        plan_refusal,
+        plan_text,
+        receiver_warnings,
+    )
 
     if not args.join and not args.drain:
         raise OptionError("plan requires --join NODE or --drain NODE")
@@ -132,14 +138,15 @@ def plan_command(args: argparse.Namespace) -> ExitStatus:
     with exit_on_error(EXIT_USAGE, PlanError):
         joins, drains = (tuple(map(NodeId, dict.fromkeys(n))) for n in (args.join, args.drain))
         result = plan_rebalance(view, now, joins, drains)
-    warnings = receiver_warnings(view, now, result)
+    refusal = plan_refusal(view, now, result)
+    warnings = [refusal] if refusal else receiver_warnings(view, now, result)
     if args.json:
         print_result(to_json(plan_json(result)))
         warn("\n".join(warnings))
     else:
         print_result([*plan_text(result), *warnings])
     lost_replicas = sum(share.before - share.after for share in result.shares)
-    return EXIT_FAILURE if lost_replicas > 0 else EXIT_OK
+    return EXIT_FAILURE if lost_replicas > 0 or warnings else EXIT_OK
 
 
 def drain_command(args: argparse.Namespace) -> ExitStatus:
@@ -167,10 +174,8 @@ def _drain_warnings(node_address: str) -> list[str]:
         warn_about_unread_members(view, now)
         plan = plan_rebalance(view, now, joins=(), drains=(name,))
         return [*plan_warnings(plan), *receiver_warnings(view, now, plan)]
-    except CommandError:
+    except (CommandError, PlanError):
         return []
-    except PlanError as error:
-        return [f"{error}."] if error.code == "no-members" else []
 
 
 def forget_command(args: argparse.Namespace) -> ExitStatus:
