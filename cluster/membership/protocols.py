@@ -8,10 +8,11 @@ Every packet has a protocol number since version 0.16. Among earlier packets, on
 whether its sender is supported (`cluster.wire`). A node postpones the other packets of such a
 process, and requests a push/pull from it.
 
-If two processes of one cluster can't work together, the one that started later gives way. A new node
-halts, because it would otherwise declare its old peers dead and serve without them. A running node
-ignores the old process, and reports it. Boot epochs come from different clocks, but both outcomes
-refuse the peer, so a wrong clock can only change which of them occurs.
+A node that starts beside an old process of its cluster halts, because it would otherwise declare its
+old peers dead and serve without them. A node keeps running if it started before the old process, or
+if it has heard from a majority of the members. It then ignores the old process, and reports it. Boot
+epochs come from different clocks, but both outcomes refuse the peer, so a wrong clock can only change
+which of them occurs.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from typing import Final, NamedTuple
 
 from cluster.config import SECOND
 from cluster.inputs import PacketReceived
-from cluster.membership.member_table import MemberTable
+from cluster.membership.membership import Membership
 from cluster.messages import UNKNOWN_PROTOCOL, Packet, PushPull
 from cluster.outbox import Outbox
 from cluster.values.members import Address, NodeId
@@ -51,7 +52,7 @@ class _Postponed(NamedTuple):
 
 def describe_refusal(name: NodeId) -> str:
     """Return the reason why a peer is refused, followed by the advice."""
-    return f"{name} runs a version before {OLDEST_PEER_VERSION}. {FULL_UPGRADE_STEP.capitalize()}"
+    return f"{name} runs a version before {OLDEST_PEER_VERSION}. {FULL_UPGRADE_STEP}"
 
 
 def _process_of(packet: Packet) -> _Process:
@@ -64,11 +65,11 @@ class PeerProtocols:
     def __init__(
         self,
         out: Outbox,
-        roster: MemberTable,
+        members: Membership,
         request_push_pull: Callable[[NodeId, Address], None],
     ) -> None:
         self._out = out
-        self._roster = roster
+        self._members = members
         self._request_push_pull = request_push_pull
         self._protocols: dict[_Process, int] = {}
         self._postponed: deque[_Postponed] = deque()
@@ -93,7 +94,7 @@ class PeerProtocols:
         sender. Return False if the sender belongs to another cluster.
         """
         packet = event.packet
-        claim = self._roster.claims.get(packet.sender)
+        claim = self._members.claims.get(packet.sender)
         is_member = claim is not None and claim.epoch == packet.epoch
         if not is_member and not self._has_own_identity(packet):
             return False
@@ -135,13 +136,19 @@ class PeerProtocols:
         is_join = isinstance(view, PushPull) and view.joins
         has_accepted_join = isinstance(view, PushPull) and view.joins and view.answer
         # Version 0.1 has no cluster identity, so only the name can show that it is a member.
-        is_listed_member = not packet.identity and sender in self._roster.claims
+        is_listed_member = not packet.identity and sender in self._members.claims
         is_own_cluster = self._has_own_identity(packet) or has_accepted_join or is_listed_member
-        if is_own_cluster and packet.epoch < self._out.epoch:
+        if is_own_cluster and packet.epoch < self._out.epoch and not self._has_met_majority():
             reason = f"cannot start, because {describe_refusal(sender)}"
             self._out.halt(reason, failed=True, kind="old-version")
         elif is_own_cluster or is_join:
             self._record_refusal(packet)
+
+    def _has_met_majority(self) -> bool:
+        """Return whether this process has accepted packets from peers that form a majority with it."""
+        members = self._members.ring_members()
+        met = [name for name in members if name in self._members.last_heard]
+        return bool(met) and 2 * (len(met) + 1) > len(members)
 
     def _has_own_identity(self, packet: Packet) -> bool:
         """Compare the cluster identities without the prefix that marks a newcomer."""
@@ -158,7 +165,7 @@ class PeerProtocols:
         """Return the nodes that were recently refused, unless a later process has replaced them."""
         names: list[NodeId] = []
         for name, (epoch, expires_at) in sorted(self._refused.items()):
-            claim = self._roster.claims.get(name)
+            claim = self._members.claims.get(name)
             is_replaced = claim is not None and claim.epoch > epoch
             if self._out.now < expires_at and not is_replaced:
                 names.append(name)

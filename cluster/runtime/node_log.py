@@ -24,7 +24,6 @@ from weakref import finalize
 from cluster.facts import (
     Fact,
     MemberChanged,
-    MessageDropped,
     PersistFailed,
     RecordCorrupted,
     StallNoticed,
@@ -263,8 +262,6 @@ def _log_message_for_fact(fact: Fact) -> str:
             return f"{claim.name} {_STATE_PHRASES[claim.state]}{location}"
         case SuspicionRefuted(was=was, accuser=accuser) if was is not MemberState.SUSPECT:
             return f"refuted a report from {accuser} that this node was {was.label}"
-        case MessageDropped(code="old-version", detail=detail):
-            return f"refused a peer: {detail}."
         case PersistFailed(reason):
             return f"a disk write failed: {reason}"
         case RecordCorrupted(what=what, count=count):

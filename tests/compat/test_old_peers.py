@@ -43,7 +43,8 @@ def follow_the_advice(nodes: Nodes, options: tuple[str, ...]) -> None:
 def test_new_node_exits_beside_an_old_cluster(options, name, tmp_path, capfd) -> None:
     with nodes_in(tmp_path) as nodes:
         start_with_keys(nodes, source(OLD_RELEASE, tmp_path / "release"), options)
-        masterless("status", nodes.node("n1").http, status=1)
+        for command in ("status", "inspect"):
+            masterless(command, nodes.node("n1").http, status=1)
         if name in NAMES:
             nodes.kill(name)
         nodes.start(name, ROOT, *options)
@@ -69,3 +70,25 @@ def test_new_cluster_keeps_serving_and_names_an_old_node(options, name, tmp_path
         assert nodes.node(name).json("/kv/later?here=1")["siblings"] == []
         assert [process.poll() for process in nodes.running.values()] == [None] * len(nodes.places)
         follow_the_advice(nodes, options)
+
+
+def test_failover_keeps_the_writes_that_a_refused_node_has_missed(tmp_path) -> None:
+    options = ("--architecture", "failover", "--founders", ",".join(NAMES))
+    with nodes_in(tmp_path) as nodes:
+        start_with_keys(nodes, source(OLD_RELEASE, tmp_path / "release"), options)
+        master = nodes.node("n1").json("/snapshot")["payload"]["rule"]["master"]
+        refused = next(name for name in NAMES if name != master)
+        nodes.kill(refused)
+        nodes.start(refused, ROOT, *options)
+        assert nodes.running[refused].wait(30) == 1
+        wait_until(lambda: nodes.node(master).send("PUT", "/kv/later", b"value")[0] == 201)
+
+        for name in NAMES:
+            nodes.kill(name)
+        nodes.start(master, ROOT, *options)
+        wait_until(lambda: nodes.node(master).get("/healthz?ready=1")[0] == 200)
+        for name in sorted(set(NAMES) - {master}):
+            nodes.start(name, ROOT, *options)
+        masterless("status", nodes.node(master).http, "--wait", 90)
+        masterless("status", nodes.node(master).http, "--strict")
+        assert nodes.node(refused).get("/kv/later") == (200, b"value")

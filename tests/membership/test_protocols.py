@@ -22,7 +22,7 @@ from cluster.messages import (
 from cluster.wire import decode, encode
 from tests.masters.scripted_voter import follower
 from tests.membership.lone_node import EPOCH, claim
-from tests.scripted import KEY, NEW, STRANGER, A, B, C, ScriptedNode
+from tests.scripted import KEY, NEW, STRANGER, A, B, C, D, ScriptedNode
 
 OTHER_CLUSTER = "0000000000ff-0123"
 EARLIER, LATER = EPOCH - 1, EPOCH + 1
@@ -127,6 +127,16 @@ def test_restarted_node_halts_beside_an_old_member():
     node.restart()
     push_pull(node, B, OBSOLETE_PROTOCOL)
     assert node.halts == ["old-version"]
+
+
+@pytest.mark.parametrize(("peers", "halts"), [((C,), ["old-version"]), ((C, D), [])])
+def test_node_that_has_met_a_majority_survives_the_return_of_an_old_member(peers, halts):
+    node = ScriptedNode()
+    node.restart()
+    for peer in peers:
+        node.receive(peer, Ping(1, A))
+    push_pull(node, B, OBSOLETE_PROTOCOL)
+    assert node.halts == halts
 
 
 def test_new_node_halts_if_an_old_cluster_accepts_its_join():

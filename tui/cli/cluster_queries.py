@@ -20,7 +20,12 @@ from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
 from cluster.api.http_client import HANGS, REFUSES, api_failure, is_tls_enabled
 from cluster.client.connection_log import ConnectionLog, log_connections
 from cluster.client.failure_causes import NOT_A_NODE
-from cluster.client.failure_table import explain_member_failure, has_responded, might_need_route
+from cluster.client.failure_table import (
+    describe_failure,
+    direct_step,
+    has_responded,
+    might_need_route,
+)
 from cluster.client.hostnames import learn_hostname
 from cluster.client.tls_port import with_port_check
 from cluster.errors import ErrorText
@@ -427,7 +432,9 @@ def _fetch_snapshot(send: RequestSender, address: str) -> _NodeSnapshot | None:
 
 def _old_node_error(name: NodeId, address: str) -> CommandError:
     failure = RequestFailure("old-version", address)
-    message = f"cannot read {name} at {address}: {explain_member_failure(name, failure)}"
+    message = (
+        f"cannot read {name} at {address}: {describe_failure(failure)}. {direct_step(failure)}"
+    )
     error = CommandError(message, EXIT_FAILURE)
     error.failure = failure
     return error

@@ -203,7 +203,10 @@ def require_reachable_addresses(address: str) -> tuple[str, ...]:
         if "://" not in address:
             if not _is_masterless_response(send_request(address, "GET", "/healthz")[2]):
                 raise NotANodeError(address)
-            send_request(address, "GET", "/snapshot")  # Fail early if the access token is rejected.
+            from tui.cli.cluster_queries import fetch_peer_addresses
+
+            # Fail early if the access token is rejected, or the node is too old.
+            fetch_peer_addresses(make_request_sender(address), address)
             return ()
         view, _ = query_external_view(address, wait_if_transient=False)
     return tuple(node.window for node in view.nodes.values() if node.connected and node.window)

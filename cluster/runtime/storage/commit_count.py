@@ -9,6 +9,7 @@ A directory of an earlier release lacks these fields, so its count is the transa
 
 from __future__ import annotations
 
+import os
 import threading
 from contextlib import suppress
 from pathlib import Path
@@ -16,6 +17,7 @@ from pathlib import Path
 import lmdb
 from msgspec.structs import replace
 
+from cluster.runtime.storage.data_file import find_damage
 from cluster.runtime.storage.datadir import (
     DATA_FILE,
     NodeIdentity,
@@ -75,18 +77,21 @@ class CommitCount:
 
 def read_commit_count(directory: str) -> int:
     """Return the commit count of a stopped node's data directory, without changing the directory.
-    Raise `StoreError` if the directory has no readable database.
+    Raise `StoreError` unless the directory has an intact database.
     """
     path = Path(directory)
+    file = path / DATA_FILE
     try:
-        with lmdb.open(directory, readonly=True, lock=False, create=False) as database:
+        if not file.is_file():
+            message = f"{file} does not exist. Specify a directory that a node has had as --data."
+            raise StoreError(message, kind="not-a-directory")
+        if find_damage(path):
+            message = f"{file} is damaged, or a running node is changing it. Compare intact copies of a stopped node."
+            raise StoreError(message, kind="store-damaged")
+        with lmdb.open(os.fsencode(path), readonly=True, lock=False, create=False) as database:
             transaction = database.info()["last_txnid"]
-    except lmdb.Error as error:
-        message = (
-            f"cannot read {path / DATA_FILE} ({str(error).rpartition(': ')[2]}). Specify the "
-            "directory that the node has as --data."
-        )
-        raise StoreError(message, kind="directory-unusable") from None
+    except (OSError, lmdb.Error) as error:
+        raise StoreError(f"cannot read {file}: {error}.", kind="directory-unusable") from None
     identity = read_identity(path)
     if identity is None:
         return transaction

@@ -43,7 +43,7 @@ def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
         last_page = os.pread(opened.fileno(), page_bytes, last_page_at)
     if len(last_page) == page_bytes and any(last_page):
         return
-    if problem := _find_damage(path):
+    if problem := find_damage(path):
         env.close()
         raise lmdb.CorruptedError(problem)
     if len(last_page) < page_bytes:
@@ -67,7 +67,7 @@ def try_verify_file(path: Path, occasion: str) -> bool:
         logging.getLogger("masterless").warning(
             "%s; verifying %s (%.1f MB)", occasion, file, size / 1e6
         )
-        if _find_damage(path):
+        if find_damage(path):
             raise _damaged_file_error(path)
     except OSError as error:
         raise classify_os_error(path, error) from None
@@ -89,7 +89,7 @@ def _is_empty(file: Path) -> bool:
         return False  # The file is missing, or opening it will report the error.
 
 
-def _find_damage(path: Path) -> str:
+def find_damage(path: Path) -> str:
     """Read every page that is in use, and describe the first problem. Return "" if there is none."""
     try:
         problems = verify(str(path))

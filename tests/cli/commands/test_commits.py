@@ -1,6 +1,7 @@
 """Tests of the `commits` command."""
 
 import json
+import os
 from pathlib import Path
 
 import lmdb
@@ -25,9 +26,12 @@ def test_each_directory_is_counted_and_stays_unchanged(tmp_path, capsys) -> None
     old, new = directory_with(2, tmp_path / "old"), directory_with(12, tmp_path / "new")
     before = contents(tmp_path)
     assert masterless.main(["commits", old, new]) == 0
-    assert capsys.readouterr().out.splitlines() == [f" 2  {old}", f"12  {new}"]
+    rows = [line.split()[1:] for line in capsys.readouterr().out.splitlines()[1:]]
+    assert rows == [["2", old], ["12", new]]
     assert masterless.main(["commits", old, "--json"]) == 0
-    assert json.loads(capsys.readouterr().out) == {"directories": [{"path": old, "commits": 2}]}
+    assert json.loads(capsys.readouterr().out) == {
+        "directories": [{"path": old, "node": None, "commits": 2}]
+    }
     assert contents(tmp_path) == before
 
 
@@ -40,3 +44,17 @@ def test_directory_without_a_database_is_an_error(data, tmp_path, capsys) -> Non
     output = capsys.readouterr()
     assert (output.out, str(tmp_path) in output.err) == ("", True)
     assert contents(tmp_path) == before
+
+
+def test_truncated_copy_gets_no_count(tmp_path, capsys) -> None:
+    directory = directory_with(12, tmp_path / "copy")
+    os.truncate(tmp_path / "copy/data.mdb", 8_192)
+    assert masterless.main(["commits", directory]) == 1
+    assert capsys.readouterr().out == ""
+
+
+def test_name_of_the_directory_need_not_be_text(tmp_path, capsys) -> None:
+    directory = tmp_path / os.fsdecode(b"caf\xe9")
+    Path(directory_with(3, tmp_path / "copy")).rename(directory)
+    assert masterless.main(["commits", str(directory), "--json"]) == 0
+    assert json.loads(capsys.readouterr().out)["directories"][0]["commits"] == 3

@@ -2,18 +2,28 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
 
 from tui.cli.errors import EXIT_FAILURE, exit_on_error
 from tui.cli.options import JSON_HELP
 from tui.cli.output import print_result
 from tui.cli.text.json_text import to_json
+from tui.cli.text.layout import format_table
 
 if TYPE_CHECKING:
     import argparse
 
     from cluster.errors import ExitStatus
     from tui.cli.parser import Commands
+
+
+class _Directory(NamedTuple):
+    path: str
+    node: str | None
+    """The name of the directory's node, or None if the directory has lost its identity file."""
+    commits: int
 
 
 def add_commits_command(commands: Commands) -> None:
@@ -29,19 +39,24 @@ def add_commits_command(commands: Commands) -> None:
     command.add_flag("--json", JSON_HELP)
     command.epilog = (
         "Among the copies of one node's data directory, the most recent copy has the most commits. "
-        "The command doesn't change the directories."
+        "The command verifies each copy, and doesn't change it."
     )
 
 
 def commits_command(args: argparse.Namespace) -> ExitStatus:
     # Other commands would load LMDB for nothing while the parser is built.
     from cluster.runtime.storage.commit_count import read_commit_count
-    from cluster.runtime.storage.datadir import StoreError
+    from cluster.runtime.storage.datadir import StoreError, read_identity
 
+    rows: list[_Directory] = []
     with exit_on_error(EXIT_FAILURE, StoreError):
-        counts = {directory: read_commit_count(directory) for directory in args.directories}
+        for path in args.directories:
+            commits, identity = read_commit_count(path), read_identity(Path(path))
+            shown = os.fsencode(path).decode(errors="replace")
+            rows.append(_Directory(shown, identity.name if identity else None, commits))
     if args.json:
-        rows = [{"path": path, "commits": count} for path, count in counts.items()]
-        return print_result(to_json({"directories": rows}))
-    width = len(str(max(counts.values())))
-    return print_result([f"{count:>{width}}  {path}" for path, count in counts.items()])
+        return print_result(to_json({"directories": [row._asdict() for row in rows]}))
+    table = [
+        [row.node or "unknown", str(row.commits), " ".join(row.path.splitlines())] for row in rows
+    ]
+    return print_result(format_table([["node", "commits", "directory"], *table]))

@@ -21,7 +21,7 @@ from tui.cli.errors import (
 from tui.cli.options import appearance_from_args
 from tui.cli.output import say, warn
 from tui.cli.parser import Parser
-from tui.names import SCREEN_TITLES, screen_name_from_title
+from tui.names import SCREEN_TITLES, ScreenName
 
 if TYPE_CHECKING:
     from cluster.config import TimeUs
@@ -56,11 +56,11 @@ def add_export_options(parser: Parser) -> None:
         metavar="SECONDS",
         help=f"Length of the exported animation, in seconds. By default, a single frame is exported. For an .html file without --at, the default is {HTML_DURATION_S} seconds.",
     )
-    titles = ", ".join(SCREEN_TITLES[screen].lower() for screen in SCREENS)
+    titles = ", ".join(_SCREENS_BY_TITLE)
     add(
         "--screen",
-        type=screen_name_from_title,
-        choices=SCREENS,
+        type=str.lower,
+        choices=_SCREENS_BY_TITLE,
         metavar="NAME",
         help=f"Screen to export: {titles} (default: overview)",
     )
@@ -85,7 +85,7 @@ def check_export_options(args: argparse.Namespace) -> None:
             raise OptionError(f"--{option} requires --export FILE")
 
 
-SCREENS: Final = (
+SCREENS: Final[tuple[ScreenName, ...]] = (
     "overview",
     "ring",
     "members",
@@ -98,6 +98,9 @@ SCREENS: Final = (
     "key",
 )
 """The screens that can be exported from a recording."""
+_SCREENS_BY_TITLE: Final[dict[str, ScreenName]] = {
+    SCREEN_TITLES[screen].lower(): screen for screen in SCREENS
+}
 
 
 def parse_screen_size(text: str) -> tuple[int, int]:
@@ -144,11 +147,11 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> ExitStat
         raise CommandError(
             f"unknown node {args.select}. Choose from: {', '.join(view.nodes)}", EXIT_USAGE
         )
-    screen = args.screen or "overview"
+    title = args.screen or "overview"
     width, height = args.size or (110, 34)
     appearance = appearance_from_args(args, query_terminal=False)
     options = ExportOptions(
-        screen=screen,
+        screen=_SCREENS_BY_TITLE[title],
         width=width,
         height=height,
         at_us=at - recording.begin_us,
@@ -161,14 +164,14 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> ExitStat
     )
     bar = ProgressBar("frames")
     try:
-        export_timeline(recording, file, options, lambda done, total: bar.show(done, total, screen))
+        export_timeline(recording, file, options, lambda done, total: bar.show(done, total, title))
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}", EXIT_FAILURE) from None
     finally:
         bar.clear()
     exported_s = (count_export_frames(recording, options) - 1) * PERIOD_US / 1e6
     duration_text = f", {exported_s:g} s" if duration_s else ""
-    shown = "web page" if file.suffix.lower() == ".html" else screen
+    shown = "web page" if file.suffix.lower() == ".html" else title
     say(f"{file}: {shown}{duration_text}, {format_bytes(file.stat().st_size)}")
     if notes := partial_export_notes(recording, options):
         say(notes[0])

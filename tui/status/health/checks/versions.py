@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from cluster.client.failure_table import member_step
 from cluster.values.findings import Finding
-from cluster.version import FULL_UPGRADE_STEP, OLDEST_PEER_VERSION
+from cluster.version import OLDEST_PEER_VERSION
 from tui.status.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
 from tui.status.state.assessment import Assessment
+from tui.status.text.finding_text import uncapitalize
 from tui.view.format import joined, with_verb
 
 
@@ -21,8 +23,8 @@ def check_versions(assessment: Assessment) -> list[Finding]:
         names,
         impact=f"{joined(names)} cannot take part in the cluster",
         cause=f"{with_verb(names, 'runs', 'run')} {version}",
-        next_step=FULL_UPGRADE_STEP,
+        next_step=uncapitalize(member_step("old-version", joined(names), [""]), ()).rstrip("."),
         short_text=f"{with_verb(names, 'runs', 'run', SHORT_NAMES_MAX)} {version}",
-        short_step="upgrade all nodes together",
+        short_step=f"upgrade {joined(names, SHORT_NAMES_MAX)}",
     )
     return [alarm]
