@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from cluster import effects, inputs
 from cluster.config import DEMO, RingConfig
-from cluster.membership.option_votes import CONFIRMED
+from cluster.membership.option_record import CONFIRMED
 from cluster.messages import PROTOCOL, Gossip, Message, Packet, ReplicaWrite
 from cluster.node import Node
 from cluster.sim.disk import Disk

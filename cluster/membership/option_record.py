@@ -15,6 +15,17 @@ from cluster.values.ring_options import architecture_of
 SAVED_OPTIONS: Final = "options"
 """Metadata key of the encoded `_SavedOptions`."""
 
+EMPTY: Final = 1
+"""Rank of a node that was started to join a cluster, and hasn't served any data."""
+CHANGED: Final = 2
+"""Rank of options that differ from the node's record."""
+ASSUMED: Final = 3
+"""Rank of an unconfirmed node that has founded a cluster, or has data."""
+CONFIRMED: Final = 5
+"""Rank of a cluster's first confirmed options. Each deliberate change adds 1. Data directories
+store ranks, so the numbers must not change.
+"""
+
 
 class _SavedOptions(msgspec.Struct, frozen=True, array_like=True):
     options: str
@@ -22,6 +33,8 @@ class _SavedOptions(msgspec.Struct, frozen=True, array_like=True):
     peers: tuple[Address, ...] = ()
     is_rejected_joiner: bool = False
     departed: tuple[Address, ...] = ()
+    served_options: str | None = None
+    """None if a release up to 0.15 has written the record."""
 
 
 class OptionRecord:
@@ -38,6 +51,10 @@ class OptionRecord:
         """The `peers` that have left or were removed from the ring."""
         self.is_rejected_joiner = False
         """Whether the node joined empty with other options than these, and hasn't served since."""
+        self.served_options = ""
+        """The latest options with which this node, while in service, has changed a key or has been
+        confirmed. The value is empty if they are unknown.
+        """
         self.is_unsaved = False
 
     @property
@@ -54,7 +71,16 @@ class OptionRecord:
             return False
         self.options, self.rank, self.peers = saved.options, saved.rank, saved.peers
         self.is_rejected_joiner, self.departed = saved.is_rejected_joiner, saved.departed
+        if saved.served_options is not None:
+            self.served_options = saved.served_options
+        elif saved.rank >= CONFIRMED and not saved.is_rejected_joiner:
+            self.served_options = saved.options
         return True
+
+    def set_served_options(self, options: str) -> None:
+        """Change `served_options`. The commit of the next changed key includes the change."""
+        if options != self.served_options:
+            self.served_options, self.is_unsaved = options, True
 
     def set_options(
         self, options: str, rank: int, *, is_urgent: bool, is_rejected_joiner: bool = False
@@ -76,7 +102,12 @@ class OptionRecord:
         self.is_unsaved = not (is_urgent or has_commit)
         if not self.is_unsaved:
             saved = _SavedOptions(
-                self.options, self.rank, self.peers, self.is_rejected_joiner, self.departed
+                options=self.options,
+                rank=self.rank,
+                peers=self.peers,
+                is_rejected_joiner=self.is_rejected_joiner,
+                departed=self.departed,
+                served_options=self.served_options,
             )
             blob = msgspec.msgpack.encode(saved)
             self._out.persist((PutMeta(SAVED_OPTIONS, blob),), self._on_stored)

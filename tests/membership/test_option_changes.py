@@ -24,7 +24,7 @@ from tui.fold.fold import fold
 from tui.view.model import ClusterView
 
 OPTIONS = {**ARCHITECTURES, "two-replicas": options(replicas=2)}
-JOINERS = options("failover", ("n2", "n3"))
+JOINERS = options("primary", ("n2", "n3"))
 
 
 def with_slow_repair(name: str) -> Config:
@@ -133,7 +133,7 @@ def status_of(world: World) -> Status:
 
 def test_status_does_not_adopt_the_view_of_wrong_nodes() -> None:
     world = formed(3, ARCHITECTURES["single"])
-    start(world, options("single", ("n2",)), "n1", "n2")
+    start(world, options("primary", ("n2",)), "n1", "n2")
     world.run(3)
     nodes = status_of(world).nodes
     assert [node.label == "alive" for node in nodes] == [False, False, True]

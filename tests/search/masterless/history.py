@@ -92,6 +92,8 @@ class MasterlessHistory(KeyHistory):
         if kind == "newer-disk":  # Only `single` keeps the identity of a disk that is still empty.
             is_single = host.node.config.architecture.kind == "single"
             return is_single and not host.disk.partition_key_pairs()
+        if kind == "options-changed":  # Two mistakes in a row have named different masters.
+            return host.node.config.architecture.kind == "single"
         return kind == "forgotten" and name in self.faults.forgotten
 
     def awaits_operator(self) -> bool:

@@ -30,7 +30,7 @@ def _exporting_nodes(cluster: DrillCluster) -> set[str]:
     [
         ({"ring": replace(DEMO.ring, partitions=8, replicas=2)}, "--replicas 2"),
         ({"ring": replace(DEMO.ring, partitions=8, replicas=5)}, "--replicas 5"),
-        ({"architecture": ArchitectureConfig("failover", ("n1",))}, "--architecture failover"),
+        ({"architecture": ArchitectureConfig("primary", ("n1",))}, "--architecture primary"),
     ],
 )
 def test_status_and_log_name_the_option_until_the_node_is_restarted(changes, option) -> None:
