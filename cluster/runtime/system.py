@@ -1,12 +1,14 @@
-"""Resource limits and durable writes, which differ between Linux and macOS."""
+"""Resource limits, durable writes and birth times, which differ between Linux and macOS."""
 
 from __future__ import annotations
 
 import errno
 import fcntl
 import os
+import struct
 import sys
 from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 OPEN_FILES_WANTED: Final = 4_096
@@ -14,6 +16,10 @@ OPEN_FILES_WANTED: Final = 4_096
 of a Mix project with 30 nodes. The default on macOS is 256.
 """
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
+_AT_FDCWD: Final = -100
+_STATX_BTIME: Final = 0x800
+_STATX: Final = struct.Struct("=I76xqI164x")
+"""Linux's `struct statx`, reduced to `stx_mask` and the seconds and nanoseconds of `stx_btime`."""
 
 
 def lower_soft_limit(resource_id: int, value: int) -> None:
@@ -61,3 +67,30 @@ def sync_to_disk(descriptor: int) -> None:
         else:
             return
     os.fsync(descriptor)
+
+
+def birth_time_ns(file: Path) -> int | None:
+    """Return when a file was created, in nanoseconds since 1970, or None if that is unknown."""
+    if sys.platform == "linux":
+        born_ns = _linux_birth_time_ns(file)
+    else:
+        try:
+            born_ns = int(getattr(file.stat(), "st_birthtime", 0) * 1e9)
+        except OSError:
+            return None
+    return born_ns if born_ns > 0 else None
+
+
+def _linux_birth_time_ns(file: Path) -> int:
+    """Return the birth time that `statx` reports, or 0. Python's `os.stat` omits it on Linux."""
+    try:
+        import ctypes  # Some builds of Python lack this module.
+
+        statx = ctypes.CDLL(None).statx
+    except (ImportError, OSError, AttributeError):
+        return 0
+    result = ctypes.create_string_buffer(_STATX.size)
+    if statx(_AT_FDCWD, os.fsencode(file), 0, _STATX_BTIME, result) != 0:
+        return 0
+    mask, seconds, nanoseconds = _STATX.unpack(result.raw)
+    return seconds * 10**9 + nanoseconds if mask & _STATX_BTIME else 0

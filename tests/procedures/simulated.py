@@ -105,6 +105,8 @@ class SimulatedDeployment(Deployment):
         self.world = World(seed, DEMO)
         self._transport = _Transport(self.world)
         self._backups: dict[str, Disk] = {}
+        self._copies: set[str] = set()
+        """The hosts whose next start is the first from a file copy."""
         self._host_at = {self.gossip_address(name): name for name in HOSTS}
         self._host_at |= {f"{name}:7400": name for name in HOSTS}
         super().__init__(setup)
@@ -124,7 +126,11 @@ class SimulatedDeployment(Deployment):
         machine.node_name, machine.config = options.name, build_config(options)
         machine.advertised = self.gossip_address(self._host_at[options.advertise])
         seeds = tuple(self._host_at[seed] for seed in options.join)
-        self.world.start(host, seeds, from_backup=options.restored)
+        architecture = machine.config.architecture
+        is_voter = architecture.kind == "majority" and options.name in architecture.founders
+        detects_copy = is_voter and host in self._copies
+        self._copies.discard(host)
+        self.world.start(host, seeds, from_backup=options.restored or detects_copy)
 
     def stop(self, *hosts: str) -> None:
         for host in hosts:
@@ -143,12 +149,14 @@ class SimulatedDeployment(Deployment):
 
     def wipe(self, host: str) -> None:
         self.world.wipe_disk(host)
+        self._copies.discard(host)
 
     def back_up(self, host: str) -> None:
         self._backups[host] = self.world.host(host).disk.backup()
 
     def restore(self, host: str) -> None:
         self.world.host(host).disk = self._backups[host].backup()
+        self._copies.add(host)
 
     def commit_count(self, host: str) -> int:
         return self.world.host(host).disk.commits

@@ -331,11 +331,10 @@ def test_node_returns_after_the_loss_of_its_partitions_was_accepted(nodes: Deplo
 
 
 def restore_the_backup(nodes: Deployment) -> None:
-    is_majority = nodes.setup.architecture == "majority"
     nodes.stop(*nodes.names)
     for name in nodes.names:
         nodes.restore(name)
-    nodes.start(*nodes.names, options="--restored" if is_majority else "")
+    nodes.start(*nodes.names)
     nodes.wait()
 
 
@@ -375,9 +374,10 @@ def test_single_restored_node_exits_and_restarts_empty(nodes: Deployment) -> Non
     nodes.make_outdated_backup("n3")
     nodes.restore("n3")
     nodes.start("n3")
-    assert nodes.wait_for_exit("n3") == "older-copy"
-    nodes.wipe("n3")
-    nodes.start("n3")
+    if nodes.setup.architecture != "majority":  # A voter detects the copy, and catches up.
+        assert nodes.wait_for_exit("n3") == "older-copy"
+        nodes.wipe("n3")
+        nodes.start("n3")
     nodes.wait("n3")
     nodes.check()
 

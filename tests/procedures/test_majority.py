@@ -97,8 +97,6 @@ def test_restore_a_node_from_a_backup(nodes: Deployment) -> None:
     nodes.make_outdated_backup("n3")
     nodes.restore("n3")
     nodes.start("n3")
-    assert nodes.wait_for_exit("n3") == "older-copy"
-    nodes.start("n3", options="--restored")
     nodes.until(lambda: role(nodes, "n3") == "voter")
     nodes.stop("n3")
     nodes.start("n3")

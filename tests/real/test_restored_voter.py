@@ -1,4 +1,4 @@
-"""Tests that `--restored` lets a real node start from an outdated data directory and catch up."""
+"""Tests that a real voter with an outdated data directory catches up before it votes."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster.runtime.storage.copy_stamp import STAMP_FILE
 from tests.compat.support import ROOT, Node, wait_until
 
 pytestmark = [pytest.mark.real]
@@ -72,6 +73,7 @@ def test_rejected_copy_catches_up_with_restored(voters: Voters, tmp_path: Path) 
     voters.kill("n3")
     shutil.rmtree(tmp_path / "n3")
     (tmp_path / "backup").rename(tmp_path / "n3")
+    (tmp_path / "n3" / STAMP_FILE).unlink()  # Like a snapshot, the copy now has no evidence.
 
     voters.start("n3")
     assert voters.processes["n3"].wait(20) == 1
@@ -79,6 +81,32 @@ def test_rejected_copy_catches_up_with_restored(voters: Voters, tmp_path: Path) 
     voters.kill("n3")
 
     voters.start("n3", "--restored")
+    wait_until(lambda: voters.role("n3") == "voter")
+    voters.kill("n1")
+    wait_until(lambda: voters.nodes["n3"].get("/kv/k") == (200, b"v"))
+
+
+@pytest.mark.slow
+def test_copy_has_no_vote_until_it_has_caught_up(voters: Voters, tmp_path: Path) -> None:
+    for name in ("n1", "n2", "n3"):
+        voters.start(name)
+    wait_until(lambda: all(voters.role(name) == "voter" for name in voters.nodes))
+    voters.kill("n3")
+    shutil.copytree(tmp_path / "n3", tmp_path / "backup")
+    voters.start("n3")
+    voters.kill("n2")  # With n2 down, the write needs an acknowledgement from n3.
+    wait_until(lambda: voters.nodes["n1"].send("PUT", "/kv/k", b"v")[0] in (200, 201))
+    voters.kill("n3")
+    shutil.copytree(tmp_path / "backup", tmp_path / "n3", dirs_exist_ok=True)
+
+    # n1 alone can't confirm a master, so n3 can't catch up, even after a crash.
+    for _ in range(2):
+        voters.start("n3")
+        assert voters.role("n3") == "restored"
+        voters.kill("n3")
+
+    voters.start("n3")
+    voters.start("n2")
     wait_until(lambda: voters.role("n3") == "voter")
     voters.kill("n1")
     wait_until(lambda: voters.nodes["n3"].get("/kv/k") == (200, b"v"))
