@@ -27,7 +27,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from cluster.input_limits import METADATA_FILE_BYTES_MAX, InputLimitError, read_file
+from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
 from cluster.runtime.storage.datadir import DATA_FILE, replace_file, temporary_path
 from cluster.runtime.system import birth_time_ns
 from cluster.undecodable import UNDECODABLE
@@ -48,7 +48,7 @@ def is_file_copy(path: Path, transaction: int) -> bool:
     try:
         data = read_file(path / STAMP_FILE, METADATA_FILE_BYTES_MAX)
         stamp = msgspec.json.decode(data, type=_Stamp)
-    except (OSError, InputLimitError, *UNDECODABLE):
+    except (OSError, *UNDECODABLE):
         return False
     return (
         transaction < stamp.transaction
