@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 import shutil
 import subprocess
 import sys
@@ -13,9 +12,9 @@ from pathlib import Path
 import pytest
 
 import masterless
+from cluster.runtime.storage.commit_count import read_commit_count
 from masterless import Client
-from tests.compat.support import run_python
-from tests.procedures.deployment import HOSTS, MANUAL, PATIENCE_S, Deployment, Setup
+from tests.procedures.deployment import HOSTS, PATIENCE_S, Deployment, Setup
 from tests.real.hosts import Hosts
 
 TOKEN = "a-token-only-for-this-test"
@@ -85,9 +84,7 @@ class RealDeployment(Deployment):
         shutil.copytree(self._path / "backup" / host, self.data(host))
 
     def commit_count(self, host: str) -> int:
-        page = (MANUAL / "rescue.md").read_text("utf-8")
-        (arguments,) = re.findall(r"\.venv/bin/python (-c .*) DIR", page)
-        return int(run_python(*shlex.split(arguments), self.data(host)))
+        return read_commit_count(str(self.data(host)))
 
     def corrupt(self, host: str, key: str) -> None:
         file, value = self.data(host) / "data.mdb", self.expected[key]
