@@ -115,6 +115,18 @@ def test_confirmed_change_counts_even_if_no_key_has_changed() -> None:
     assert exited(world) == set(FIVE)
 
 
+def test_node_that_has_missed_a_change_adopts_it_when_it_serves() -> None:
+    world = cluster_with_keys("failover")
+    kill_all(world)
+    restart(world, "single-n1", "n1", "n2", "n3", "n4")
+    world.run(5)
+    restart(world, "failover", "n5")
+    assert out_of_service(world) == {"n5"}
+    for name in ("single-n1", "single-n2"):
+        restart(world, name, "n5")
+    assert exited(world) == {"n5"}
+
+
 def test_master_that_has_yielded_to_mistaken_peers_keeps_its_options() -> None:
     world = cluster_with_keys("single-n1")
     restart(world, "single-n2", *FIVE)
