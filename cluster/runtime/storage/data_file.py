@@ -21,6 +21,7 @@ from cluster.runtime.storage.datadir import (
     unusable_directory_error,
 )
 from cluster.runtime.storage.lock_file import prepare_lock_file
+from cluster.runtime.storage.prefetch import prefetch
 
 DAMAGE_ERRORS: Final = (lmdb.CorruptedError, lmdb.PageNotFoundError, lmdb.InvalidError)
 """The errors with which LMDB reports a damaged page or file header."""
@@ -138,6 +139,7 @@ def open_lmdb_and_tables(
         if not used and not has_room_for(path, NEW_FILE_BYTES):
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         prepare_lock_file(path)
+        prefetch(on_disk)
         env = lmdb.Environment(
             str(path),
             map_size=max(MAP_BYTES, used * 2),
