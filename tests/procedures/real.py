@@ -71,7 +71,7 @@ class RealDeployment(Deployment):
     def failure(self, host: str) -> str:
         if self._processes[host].returncode == 0:
             return ""
-        assert self._processes[host].returncode == 1
+        assert self._processes[host].returncode in (1, 78)
         return re.findall(r'\{"error":"(.*?)"', self._log(host))[-1]
 
     def wipe(self, host: str) -> None:

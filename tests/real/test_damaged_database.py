@@ -108,7 +108,7 @@ def check_that_damage_is_reported(nodes: Nodes, name: str, file: Path) -> None:
     damaged = file.read_bytes()
     for _ in range(2):
         failure = nodes.start(name)
-        assert (failure.get("error"), nodes.exit_status(name)) == ("store-damaged", 1)
+        assert (failure.get("error"), nodes.exit_status(name)) == ("store-damaged", 78)
         assert str(file) in failure["detail"]
     assert file.read_bytes() == damaged
 
@@ -142,7 +142,7 @@ def test_node_that_crashed_at_start_reports_the_damage_and_is_rebuilt(
     for key in KEYS[:3]:  # LMDB reports an error instead of crashing on the table's first page.
         zero_pages_of(key, file)
     nodes.start(damaged)
-    assert nodes.exit_status(damaged) in (-signal.SIGABRT, 1)
+    assert nodes.exit_status(damaged) in (-signal.SIGABRT, 78)
     check_that_damage_is_reported(nodes, damaged, file)
 
     file.rename(file.with_name("data.mdb.damaged"))

@@ -74,7 +74,7 @@ def test_rejected_copy_catches_up_with_restored(voters: Voters, tmp_path: Path) 
     (tmp_path / "backup").rename(tmp_path / "n3")
 
     voters.start("n3")
-    assert voters.processes["n3"].wait(20) == 1
+    assert voters.processes["n3"].wait(20) == 78
     assert voters.read_line("n3")["error"] == "older-copy"
     voters.kill("n3")
 

@@ -344,6 +344,44 @@ def test_node_that_waits_for_dns_logs_that_and_refuses_connections(tmp_path: Pat
             process.kill()
 
 
+BUSY_PROGRAM = """
+import runpy, sys, threading
+
+def block(event, arguments):
+    if event == "import" and arguments[0] == "{module}":
+        print("blocked", file=sys.stderr, flush=True)
+        threading.Event().wait(60)
+
+sys.addaudithook(block)
+runpy.run_module("{program}", run_name="__main__")
+"""
+"""A program that hangs when it first imports a module."""
+
+
+@pytest.mark.slow
+@pytest.mark.real
+@pytest.mark.parametrize(
+    "start",
+    [
+        ("-c", BUSY_PROGRAM.format(program="masterless", module="cluster"), "node"),
+        ("-c", BUSY_PROGRAM.format(program="cluster", module="cluster.node")),
+        ("-c", SILENT_DNS),
+    ],
+    ids=["first import", "last imports", "DNS"],
+)
+def test_sigterm_during_startup_exits_with_0(tmp_path: Path, start: tuple[str, ...]) -> None:
+    words = command(tmp_path, "--join", "seed.invalid:7400")
+    words[1:3] = start
+    with subprocess.Popen(words, stderr=subprocess.PIPE) as process:
+        try:
+            assert process.stderr is not None
+            assert process.stderr.readline()
+            process.terminate()
+            assert process.wait(ENDS_S) == 0
+        finally:
+            process.kill()
+
+
 @pytest.mark.slow
 @pytest.mark.real
 def test_up_prints_each_log_line_of_its_nodes_once(tmp_path: Path) -> None:
