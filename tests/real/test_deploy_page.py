@@ -17,13 +17,17 @@ from shutil import which
 import pytest
 import yaml
 
+from cluster.config import SECOND, STOP_MAX_US
+from cluster.runtime.exit_status import EXIT_INVALID_OPTIONS, EXIT_PERMANENT
 from cluster.runtime.options import NodeOptions, add_arguments, options_from_args
 from cluster.values.members import Address
 from tests.real.hosts import STARTED_WITHIN_S, Clients, Hosts, needs_hosts, until_whole
+from tests.real.kubernetes import StatefulSet
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs/operations/deploy.md").read_text("utf-8")
 PROGRAMS = ("openssl", "curl", "useradd", "unshare", "hostname")
+POD_PROGRAMS = ("openssl", "curl", "unshare", "nsenter", "tar")
 CUT_S = 15.0
 WHOLE_WITHIN_S = 30.0
 """Seconds allowed for recovery on a busy machine."""
@@ -156,7 +160,7 @@ def test_documented_deployment_survives_a_crash_and_a_partition(
             hosts.heal()
             await until_whole(clients, WHOLE_WITHIN_S)
 
-            secrets = "export MASTERLESS_TOKEN_FILE=tokens\n"
+            secrets = "export MASTERLESS_TOKEN_FILE=credentials/tokens\n"
             await on("n4", secrets + block("for host in n1 n2 n3"))
             await until_whole(clients, WHOLE_WITHIN_S)
             await on("n4", block("token="))
@@ -169,11 +173,63 @@ def test_documented_deployment_survives_a_crash_and_a_partition(
     with page_hosts(5, tmp_path) as cluster:
         hosts = cluster.hosts
         (cluster.here / "masterless.service").write_text(block("# masterless.service", "ini"))
-        cluster.run("n1", block("openssl rand"))
-        monkeypatch.setenv("MASTERLESS_TOKEN_FILE", str(cluster.here / "tokens"))
+        cluster.run("n1", block("mkdir credentials"))
+        monkeypatch.setenv("MASTERLESS_TOKEN_FILE", str(cluster.here / "credentials/tokens"))
         for name in cluster.names:
             cluster.run(name, block("sudo useradd"))
         hosts.from_hub(play)
+
+
+@pytest.mark.slow
+@pytest.mark.real
+@pytest.mark.timed
+@needs_hosts
+@pytest.mark.skipif(
+    not all(map(which, POD_PROGRAMS)), reason=f"NOT TESTED: pods need {', '.join(POD_PROGRAMS)}"
+)
+def test_documented_kubernetes_procedures_keep_the_keys(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def follow(commands: str) -> None:
+        await asyncio.to_thread(pods.run, block("hold()") + commands)
+
+    async def play() -> None:
+        async with Clients([Address(f"{each}:7500") for each in hosts.addresses[:3]]) as clients:
+            await until_whole(clients, STARTED_WITHIN_S)
+            backed_up = dict(clients.acknowledged)
+            writing = asyncio.create_task(clients.write())
+            await follow(block("settle masterless-0"))
+            writing.cancel()
+            assert await clients.lost() == []
+
+            assert (await clients.clients[0].put("after", b"the backup")).status == 201
+            await follow(block("pods="))
+            clients.acknowledged = backed_up
+            assert await clients.lost() == []
+            assert (await clients.clients[0].get("after")).status == 404
+
+            writing = asyncio.create_task(clients.write())
+            await follow(block("kubectl scale"))
+            await follow(block("kubectl exec masterless-3 -- touch"))
+            assert await clients.alive() == [3, 3, 3]
+            assert (pods.volume("masterless-3") / "data.mdb").exists()
+            await follow(block("kubectl scale"))
+            assert await clients.alive() == [4, 4, 4]
+            writing.cancel()
+            assert await clients.lost() == []
+            assert set(pods.exit_statuses) == {0}
+            print(f"{len(clients.acknowledged)} writes acknowledged, none lost")
+
+    _, manifest, _ = yaml.safe_load_all(block("apiVersion: v1", "yaml"))
+    subprocess.run(("sh", "-ec", block("mkdir credentials")), cwd=tmp_path, check=True)
+    monkeypatch.setenv("MASTERLESS_TOKEN_FILE", str(tmp_path / "credentials/tokens"))
+    with Hosts(4) as hosts, StatefulSet(manifest, hosts, tmp_path) as pods:
+        hosts.from_hub(play)
+
+
+def test_unit_does_not_restart_after_a_permanent_error() -> None:
+    setting = f"RestartPreventExitStatus={EXIT_INVALID_OPTIONS} {EXIT_PERMANENT}"
+    assert setting in block("# masterless.service", "ini").splitlines()
 
 
 def options(command: str) -> NodeOptions:
@@ -192,18 +248,21 @@ def test_compose_and_kubernetes_commands_are_valid() -> None:
         assert service["hostname"] == name
         command = service["command"][-1].removeprefix("exec ").replace("$$HOSTNAME", name)
         parsed = options(command)
-        assert (parsed.name, parsed.advertise, parsed.no_leave) == (name, f"{name}:7400", True)
+        assert (parsed.name, parsed.advertise, parsed.leave) == (name, f"{name}:7400", False)
         assert parsed.log == "/dev/stderr"
         assert f"{parsed.data}" in service["volumes"][0]
+        mounted_directory = Path(service["volumes"][1].split(":")[1])
+        assert {Path(file).parent for file in service["environment"].values()} == {
+            mounted_directory
+        }
 
     _, pods, _ = yaml.safe_load_all(block("apiVersion: v1", "yaml"))
     template = pods["spec"]["template"]["spec"]
     (node,) = template["containers"]
-    parsed = options(" ".join(node["command"]).replace("$(POD_NAME)", "masterless-0"))
+    command = node["command"][-1].partition("exec ")[2]
+    parsed = options(command.replace("\\\n", "").replace("$POD_NAME", "masterless-0"))
     assert parsed.advertise == "masterless-0.masterless:7400"
-    assert not parsed.no_leave
+    assert not parsed.leave
     assert parsed.log == "/dev/stderr"
-    from cluster.config import PROFILES
-
-    profile = next(each for each in PROFILES.values() if each.profile == parsed.profile)
-    assert template["terminationGracePeriodSeconds"] > profile.data.drain_max_us / 1e6 + 10
+    assert template["terminationGracePeriodSeconds"] > STOP_MAX_US / SECOND
+    assert node["startupProbe"]["httpGet"] == node["livenessProbe"]["httpGet"]
