@@ -95,13 +95,16 @@ PROFILES = """
 
 A profile is a complete set of node parameters. Select one with `--profile`.
 
-- The `demo` profile detects failures quickly enough for a live demonstration on one machine.
-- The `interactive` profile is the `demo` profile, except that it removes a dead node after 20 seconds. It is the default
+- The `local` profile is the default of `node`, `up` and `LocalCluster`. It detects failures quickly, which suits one machine.
+- The `demo` profile has the timing of `local`, but removes a crashed node from the ring after 8 seconds.
+- The `interactive` profile is the `demo` profile, except that it removes a crashed node after 20 seconds. It is the default
   of `demo` and `sim` in a dashboard, and of the site.
 - The `lan` profile is for real networks. It tolerates longer delays, so it detects failures more slowly. Its
   membership parameters follow the LAN defaults of HashiCorp's memberlist library.
 - The `lesson` profile is the `demo` profile for the nodes of [the tutorial](../guide/tutorial.md). Its suspicion timeout is
   6 to 7 seconds, and it keeps dead nodes on the ring and hints on disk for a year.
+
+`local` and `lan` never [remove a member](../concepts/membership.md#stopping-leaving-and-removal), and no profile removes a node that was stopped with a signal.
 
 The following table lists the main parameters. On a real node,
 you can change only the parameters that have an [option of the `node` command](cli.md#node). In a simulation, you can change
@@ -118,7 +121,7 @@ PARAMETERS = {
     "ring": ("partitions", "replicas"),
     "data": (
         "read_quorum", "write_quorum", "operation_timeout_us", "hints_max", "hint_window_us",
-        "transfer_bytes_per_s", "drain_max_us",
+        "transfer_bytes_per_s",
     ),
     "repair": ("exchange_period_us",),
     "reap": ("tombstone_grace_us",),

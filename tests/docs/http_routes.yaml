@@ -201,6 +201,7 @@ operations:
     id: runCommand
     summary: Change the membership of the cluster, control a partition transfer, or hold timers.
     text: >-
+      `leave` responds when the node has left, and has no time limit. `undrain` cancels a drain or a leave.
       The demo uses `hold`, which requires `--allow-faults`. A hold affects only this node, and is never stored. It expires after the node has run for
       15 seconds, unless the command is repeated.
     body:
@@ -208,7 +209,7 @@ operations:
       schema: Command
     responses:
       200: {text: The node has accepted the command., schema: Done}
-    errors: [bad order, bad address, faults not allowed, not forgotten, nothing to drain, no such transfer, not stored]
+    errors: [bad order, bad address, faults not allowed, not forgotten, nothing to drain, too few members, undone, no such transfer, not stored]
   POST /fault:
     id: injectFault
     summary: Inject or heal a network fault on this node.
