@@ -165,12 +165,16 @@ class LocalCluster:
         """Kill a node with SIGKILL. Its data directory remains."""
         self._run_on_loop(lambda: self._lab.kill(_node_id(node)))
 
+    def stop(self, node: str) -> None:
+        """Stop a node with SIGTERM, and wait for its exit. It keeps its data and remains a member."""
+        self._run_on_loop(lambda: self._lab.stop_node(_node_id(node)))
+
     def wipe(self, node: str) -> None:
         """Kill a node if it is running, and delete its data directory."""
         self._run_on_loop(lambda: self._lab.wipe(_node_id(node)))
 
     def start(self, node: str) -> None:
-        """Restart a node that was killed or has left."""
+        """Restart a node that was killed, was stopped or has left."""
         self._run_on_loop(lambda: self._lab.restart(_node_id(node)))
 
     def pause(self, node: str) -> None:
@@ -199,7 +203,10 @@ class LocalCluster:
         return self.nodes[-1]
 
     def leave(self, node: str) -> None:
-        """Move a node's partitions to other nodes, and stop the node."""
+        """Move a node's partitions to other nodes, and end its membership and its process.
+
+        The node refuses if too few running members would remain for a write quorum.
+        """
         self._run_on_loop(lambda: self._lab.leave(_node_id(node)))
 
     def wait_until_ready(self) -> None:

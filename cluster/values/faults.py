@@ -14,14 +14,14 @@ from typing import Final, Literal, NamedTuple, get_args
 LastingFault = Literal[
     "kill", "pause", "partition", "cut", "isolate", "loss", "delay", "wipe", "rot",
     "slow disk", "full disk", "skew", "join", "leave", "forget",
-    "late start", "restore", "rollback", "misconfigure", "stale copy",
+    "late start", "restore", "rollback", "misconfigure", "stale copy", "stop",
 ]  # fmt: skip
 """Faults that stay active until another action ends them."""
 FaultKind = Literal[LastingFault, "start", "resume", "heal", "drain", "undrain"]
 """The name of a fault in facts and recordings."""
 FaultCommand = Literal[
     "kill", "start", "pause", "resume", "isolate", "cut", "split", "heal", "lose", "slow",
-    "wipe", "add", "drain", "leave", "undo", "reconnect", "undrain",
+    "wipe", "add", "drain", "leave", "undo", "reconnect", "undrain", "stop",
 ]  # fmt: skip
 """The fault commands that users can run on a live cluster. `undo` reverts the latest command
 other than a drain. `reconnect` heals every cut like `heal`, but `undo` can't revert it.
@@ -83,6 +83,8 @@ class Fault(NamedTuple):  # A msgspec Struct would add 20 ms to `masterless --he
 _ROWS: Final = (
     Fault("kill", "node", "start", "killed", "kill a process immediately (SIGKILL)",
           ("lab", "simulator", "dashboard", "deck"), ended="started again", makes_unresponsive=True, progress_text="killing {}"),
+    Fault("stop", "node", "start", "stopped", "stop a process gracefully (SIGTERM); it remains a member",
+          ("lab", "simulator", "dashboard", "deck"), ended="started again", makes_unresponsive=True, progress_text="stopping {}"),
     Fault("start", "node", "kill", "started", "restart a stopped node with its existing data",
           ("lab", "simulator", "dashboard", "deck"), ended="stopped", progress_text="starting {}"),
     Fault("pause", "node", "resume", "paused", "suspend a process (SIGSTOP)",
@@ -116,7 +118,7 @@ _ROWS: Final = (
           progress_text="draining {}"),
     Fault("undrain", "node", "drain", "owns partitions again", "let a drained node own keys again",
           ("lab", "simulator"), progress_text="ending the drain of {}"),
-    Fault("leave", "node", "join", "leaves", "move a node's data away and stop it",
+    Fault("leave", "node", "join", "leaves", "move a node's data away and end its membership",
           ("lab", "simulator", "dashboard", "deck"), makes_unresponsive=True, progress_text="asking {} to leave"),
     Fault("forget", "node", "start", "was forgotten", "kill a process and remove it from the cluster permanently",
           ("simulator",), makes_unresponsive=True, destructive=True),

@@ -40,6 +40,7 @@ CONTROL_GROUPS: Final = (
             "pause": "Pause",
             "slow": "Slow down",
             "wipe": "Wipe the disk",
+            "stop": "Stop gracefully",
             "drain": "Drain",
             "leave": "Make it leave",
         },

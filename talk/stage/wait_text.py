@@ -88,6 +88,7 @@ _ACTIONS: Final = {
     "resolve": "the network to heal",
     "restart": "{0} to restart",
     "resume": "{0} to wake up",
+    "stop": "{0} to stop",
     "rooms": "the rooms to reopen",
     "slow": "the delay of {0} to change",
     "split": "the network to split",

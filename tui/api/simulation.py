@@ -175,7 +175,7 @@ class Simulation:
             if self.now >= deadline:
                 raise ClusterError(
                     f"the cluster did not become ready in {READY_WITHIN_S:g} simulated seconds. "
-                    "Check that no node is killed, paused or cut off.",
+                    "Check that no node is killed, stopped, paused or cut off.",
                     "not-ready",
                 )
             self.run(READY_CHECK_S)
@@ -276,6 +276,15 @@ class Simulation:
         self._world.kill(self._live_host(node).name)
 
     @_locked
+    def stop(self, node: str) -> None:
+        """Stop a node as SIGTERM does, and run until it exits. It keeps its data and remains a member."""
+        host = self._live_host(node)
+        if host.paused:
+            raise ClusterError(f"{node} cannot stop while it is paused", "paused")
+        self._world.after(0, lambda: self._world.stop(node))
+        self._run_until(lambda: host.node is None, READY_WITHIN_S)
+
+    @_locked
     def wipe(self, node: str) -> None:
         """Kill a node if it is running, and erase its disk."""
         if self._host(node).node is not None:
@@ -284,7 +293,7 @@ class Simulation:
 
     @_locked
     def start(self, node: str) -> None:
-        """Restart a node that was killed."""
+        """Restart a node that was killed or stopped."""
         if self._host(node).node is not None:
             raise ClusterError(f"{node} is already running", "already-running")
         self._world.start(node, self._seeds(node))

@@ -20,7 +20,7 @@ from cluster.analysis.incidents.update import UNNOTICED_US
 from cluster.config import TimeUs
 from cluster.values.members import MemberState, NodeId
 
-INJECTED: Final = ("kill", "pause", "isolate")
+INJECTED: Final = ("kill", "stop", "pause", "isolate")
 """Kinds of injected fault that are certain to make a single node fail."""
 
 

@@ -215,7 +215,7 @@ def _is_undetected_isolation(cluster: ObservedCluster) -> bool:
 
 def _is_replaced_by_split(incident: Incident, cluster: ObservedCluster) -> bool:
     """Return whether an incident is an open split, or is about a node that has kept running."""
-    if incident.ended or incident.is_network_wide or incident.fault in ("kill", "pause"):
+    if incident.ended or incident.is_network_wide or incident.fault in ("kill", "stop", "pause"):
         return False
     if incident.sides:
         return True

@@ -156,7 +156,7 @@ SimCommand = (
 RejectionCode = Literal[
     "", "other", "rewinding", "unknown-node", "nothing-to-undo", "out-of-range", "invalid-link",
     "one-sided-partition", "already-running", "not-running", "not-paused", "too-many-nodes",
-    "already-paused", "already-cut", "paused", "loss-unchanged",
+    "already-paused", "already-cut", "paused", "loss-unchanged", "node-refused",
 ]  # fmt: skip
 """The reason that a manual fault or a step was rejected. It is empty if there was no rejection."""
 

@@ -9,6 +9,7 @@ from cluster.config import (
     MS,
 )
 from cluster.inputs import DrainCommand
+from cluster.messages import Refusal
 from cluster.sim.faults import FaultEpisodeInjector, TimedFault
 from cluster.sim.interactive.commands import RejectionCode
 from cluster.sim.simulator import World
@@ -26,9 +27,9 @@ from cluster.values.faults import (
 FIRST_NUMBER: Final = 1_000_000
 """First number for manual episodes, which is far above the numbers of scheduled ones."""
 CUTS: Final[frozenset[LastingFault]] = frozenset({"cut", "partition", "isolate"})
-HELD_DOWN: Final[frozenset[LastingFault]] = frozenset({"kill", "wipe", "leave"})
+HELD_DOWN: Final[frozenset[LastingFault]] = frozenset({"kill", "stop", "wipe", "leave"})
 NEEDS_A_PROCESS: Final[frozenset[FaultCommand]] = frozenset(
-    {"drain", "undrain", "kill", "leave", "pause", "resume"}
+    {"drain", "undrain", "kill", "stop", "leave", "pause", "resume"}
 )
 UNDO_MAX: Final = 100
 NODES_MAX: Final = 1_000
@@ -40,6 +41,11 @@ class FaultRefusedError(Exception):
     def __init__(self, message: str = "", code: RejectionCode = "other") -> None:
         super().__init__(message)
         self.code: RejectionCode = code
+
+
+def _raise_if_refused(name: str, action: str, refusal: Refusal | None) -> None:
+    if refusal is not None:
+        raise FaultRefusedError(f"{name} refused to {action}: {refusal.detail}", "node-refused")
 
 
 class ManualFaults:
@@ -176,18 +182,22 @@ class ManualFaults:
         host = self._world.host(name)
         if host.node is None:
             raise FaultRefusedError(f"{name} is not running; restart it first", "not-running")
-        if host.paused and command in ("drain", "undrain", "leave"):
+        if host.paused and command in ("drain", "undrain", "leave", "stop"):
             raise FaultRefusedError(f"{name} cannot {command} while it is paused", "paused")
         if command == "drain":
-            # The node reports the progress of the drain in facts, so the response isn't needed.
-            self._world.ask(name, DrainCommand(on=True), lambda _response: None)
+            _raise_if_refused(name, "drain", self._world.command(name, DrainCommand(on=True)))
             return f"started moving the partitions of {name} to other nodes"
         if command == "undrain":
-            self._world.ask(name, DrainCommand(on=False), lambda _response: None)
+            refusal = self._world.command(name, DrainCommand(on=False))
+            _raise_if_refused(name, "end a drain", refusal)
             return f"let {name} own partitions again"
-        if command == "kill" or command == "leave":
+        if command == "kill" or command == "stop":
             self._inject(command, name)
-            return f"killed {name}" if command == "kill" else f"asked {name} to leave the cluster"
+            return f"{BY_ORDER[command].done} {name}"
+        if command == "leave":
+            self._inject(command, name)
+            _raise_if_refused(name, "leave", self._faults.refusals.get(self._last_number))
+            return f"asked {name} to leave the cluster"
         if command == "resume":
             if not self._try_heal_faults({"pause"}, name):
                 raise FaultRefusedError(f"{name} is not paused", "not-paused")
@@ -226,6 +236,8 @@ class ManualFaults:
             if episode.kind in HELD_DOWN:
                 self._end_pause_of_stopped_node(episode.subject)
             if self._faults.try_heal_fault(episode.number):
+                refusal = self._faults.refusals.get(episode.number)
+                _raise_if_refused(episode.subject, "leave", refusal)
                 return f'undid the fault "{episode.kind}" of {episode.subject}'
         raise FaultRefusedError("nothing to undo", "nothing-to-undo")
 

@@ -40,7 +40,7 @@ from tui.view.format import NAME, counted
 from tui.view.memo import IdentityCache
 from tui.view.model import EVENTS_MAX, EventLine
 
-_FAULT_NOUNS: Final = {"kill": "kill", "partition": "split", "pause": "pause"}
+_FAULT_NOUNS: Final = {"kill": "kill", "stop": "stop", "partition": "split", "pause": "pause"}
 _ROOM_CRASHES: Final = ("rooms.crashed", "rooms.restarted", "rooms.escalated")
 _HIGHLIGHTS: Final[IdentityCache[list[EventRow]]] = IdentityCache(8)
 _LINES: Final[IdentityCache[list[_Line]]] = IdentityCache(8)

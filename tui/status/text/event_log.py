@@ -54,6 +54,7 @@ def fault_text(kind: FaultKind, subject: NodeId, peers: tuple[NodeId, ...]) -> s
 
 _FAULT_SENTENCES: Final[dict[FaultKind, str]] = {
     "kill": "{node} was killed",
+    "stop": "{node} was stopped",
     "start": "{node} was started",
     "pause": "{node} was paused",
     "resume": "{node} was resumed",
