@@ -2,7 +2,8 @@
 
 A supervisor restarts a crashed node within seconds, and the new process knows nothing of the earlier
 ones. Its peers do: each restart raises the member's boot epoch, which is its start time in
-milliseconds. The count affects no member's state.
+milliseconds. A restart after an announced stop is deliberate, and isn't counted. The count affects no
+member's state.
 """
 
 from __future__ import annotations

@@ -258,8 +258,10 @@ def _log_message_for_fact(fact: Fact) -> str:
                 return ""
             location = f" at {claim.gossip}" if claim.state is MemberState.ALIVE else ""
             if via == "boot":
-                saved = f"{claim.name} as {claim.state.label}{location}"
+                saved = f"{claim.name} as {claim.label}{location}"
                 return f"the member list from before the restart has {saved}"
+            if claim.has_stopped:
+                return f"{claim.name} has stopped, and remains a member"
             return f"{claim.name} {_STATE_PHRASES[claim.state]}{location}"
         case SuspicionRefuted(was=was, accuser=accuser) if was is not MemberState.SUSPECT:
             return f"refuted a report from {accuser} that this node was {was.label}"

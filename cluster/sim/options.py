@@ -153,6 +153,7 @@ FaultProfile = Literal[
     "repeats",
     "restarts",
     "copies",
+    "stops",
 ]
 REPORTED_FAILURE_NODES: Final[dict[FaultProfile, int]] = {
     "vanish": 4,

@@ -299,6 +299,7 @@ _RATES: Final[dict[FaultProfile, tuple[FaultRate, ...]]] = {
         FaultRate("join", 6 * SECOND, 5 * SECOND, 40 * SECOND),
         FaultRate("leave", 9 * SECOND, 2 * SECOND, 20 * SECOND),
     ),
+    "stops": (FaultRate("stop", 4 * SECOND, 100 * MS, 12 * SECOND),),
     "lost": (
         FaultRate("forget", 9 * SECOND, 4 * SECOND, 14 * SECOND),
         FaultRate("kill", 10 * SECOND, 100 * MS, 3 * SECOND),
@@ -325,7 +326,8 @@ def fault_rates(name: FaultProfile) -> tuple[FaultRate, ...]:
     if name != "hell":
         return _RATES[name]
     rates_by_kind: dict[LastingFault, FaultRate] = {}
-    for rate in chain.from_iterable(_RATES.values()):
+    # With `stops`, the released seeds of `hell` would have other runs.
+    for rate in chain.from_iterable(_RATES[each] for each in _RATES if each != "stops"):
         rates_by_kind.setdefault(rate.kind, rate)
     return tuple(
         replace(f, every_us=f.every_us * HELL_INTERVAL_FACTOR) for f in rates_by_kind.values()

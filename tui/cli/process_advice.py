@@ -41,9 +41,12 @@ def _down_error(prog: str, command: str, clusters: list[OwnCluster]) -> UsageErr
 def _kill_error(
     prog: str, command: str, words: list[str], clusters: list[OwnCluster]
 ) -> UsageError:
+    in_demo, signal_command = "select a node and press k", "kill -9"
+    if command == "stop":
+        in_demo, signal_command = "type `:stop NODE`", "kill"
     message = (
-        f"there is no `{command}` command. In the demo, select a node and press k. Otherwise, run "
-        "`kill -9` with the node's process ID, which `up` prints"
+        f"there is no `{command}` command. In the demo, {in_demo}. Otherwise, run "
+        f"`{signal_command}` with the node's process ID, which `up` prints"
     )
     names = [word for word in words if word != "-9"]
     advice: list[str] = []
@@ -51,6 +54,6 @@ def _kill_error(
         pids = {str(node.name): node.pid for node in cluster.nodes}
         # Any other word might be the address of another cluster that uses the same names.
         if names and pids.keys() >= set(names):
-            advice.append(f"To kill {', '.join(names)} of {describe_cluster(cluster)}, run:")
-            advice.append(" ".join(["kill -9", *(str(pids[name]) for name in names)]))
+            advice.append(f"To {command} {', '.join(names)} of {describe_cluster(cluster)}, run:")
+            advice.append(" ".join([signal_command, *(str(pids[name]) for name in names)]))
     return UsageError(prog, message, advice)

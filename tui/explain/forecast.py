@@ -35,6 +35,7 @@ from tui.status.state.liveness import has_exited
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import partitions_by_node
 from tui.status.state.rates import qualify_total
+from tui.status.state.removal import will_be_removed
 from tui.status.state.sides import links_cut_one_way
 from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
 from tui.status.text.external_systems import reconnect_conditions_and_actions
@@ -361,7 +362,7 @@ def _ring_removal_forecasts(scene: Scene, membership: MemberViews) -> list[Timed
     all nodes of the other side together.
     """
     config, kind = reported_config(scene), architecture_of(scene.view)
-    if config is None or config.profile == "lesson" or kind != "masterless":
+    if config is None or kind != "masterless":
         return []  # The architectures with a master don't rebuild replicas.
     leaving: dict[tuple[NodeId, ...], list[_PendingRemoval]] = {}
     """The departing nodes, by the group whose ring they leave."""
@@ -370,6 +371,8 @@ def _ring_removal_forecasts(scene: Scene, membership: MemberViews) -> list[Timed
         dead = {n: b.since for n, b in beliefs.items() if b.state is MemberState.DEAD}
         if not dead or (name in membership.suspicions and not membership.network_groups):
             continue  # A node that is running and reachable will refute its death.
+        if not will_be_removed(scene.view, name):
+            continue
         if not any(_has_on_ring(scene.view.nodes[observer], name) for observer in dead):
             continue
         remover = next((n for n in dead if _sees_majority(scene, membership, n)), None)

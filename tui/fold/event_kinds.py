@@ -96,4 +96,4 @@ def _membership_event_kind(payload: MemberChanged, reporter: NodeView | None) ->
     if claim.state is MemberState.ALIVE:
         old = reporter.beliefs.get(claim.name) if reporter is not None else None
         return "met" if old is None else "rejoined" if claim.epoch > old.epoch else "alive"
-    return "forgotten" if claim.is_forcibly_removed else claim.state.label
+    return "forgotten" if claim.is_forcibly_removed else claim.label

@@ -99,6 +99,8 @@ def describe_member_change(payload: MemberChanged, fact: Fact, before: ViewDraft
     node = before.nodes.get(fact.node)
     old = node.beliefs.get(name) if node is not None else None
     polled = fact.basis != "reported"
+    if name == fact.node and payload.claim.has_stopped:
+        return Phrase("announced that it is stopping")
     if name == fact.node:
         return Phrase("announced that it is leaving") if state is MemberState.LEFT else None
     by_gossip = not polled and informant(fact.node, payload.reporter) not in ("", name)
@@ -112,6 +114,8 @@ def describe_member_change(payload: MemberChanged, fact: Fact, before: ViewDraft
             if payload.via == "probe" and not polled:
                 return None  # The node's SuspicionRaised has more details.
             return Phrase(f"suspects {name}{source}", "warn")
+        case MemberState.DEAD if payload.claim.has_stopped:
+            return Phrase(f"learned that {name} stopped{source}", "warn")
         case MemberState.DEAD:
             secondhand = polled or by_gossip
             text = f"marked {name} as dead{source}" if secondhand else f"declared {name} dead"

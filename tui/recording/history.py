@@ -37,7 +37,7 @@ BRIEF_US: Final = 3_000_000
 """Microseconds for which differing or changing member states are a normal part of gossip."""
 _EVENT_KINDS: Final = (
     "fault.", "suspect", "dead", "removed", "left", "forgotten", "alive", "rejoined", "follows",
-    "slots", "proc.state",
+    "slots", "proc.state", "stopped",
 )  # fmt: skip
 """Prefixes of the kinds of event that belong in a timeline. None of them names a key or a value."""
 _SYMPTOMS: Final = ("member-away", "views-differ", "no-master", "queries-refused")

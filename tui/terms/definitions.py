@@ -73,8 +73,8 @@ TERMS: Final = (
          ("sibling", "convergence"), None, "concepts/conflicts"),
     Term("dead", ("death", "declared dead"),
          "The state of a suspect that did not respond in time. Its process might still run behind a broken link.",
-         "A dead node keeps its partitions for a while, and other nodes store hints for it. It is then "
-         "removed from the ring.",
+         "A dead node keeps its partitions, and other nodes store hints for it. Only `forget` or a teaching "
+         "cluster's timer removes it from the ring.",
          ("suspect", "hinted handoff", "re-replication"), "members", "concepts/membership"),
     Term("drain", ("draining", "decommission"),
          "To move the partitions of a node to other nodes while it is running, usually before it leaves.",
@@ -194,7 +194,7 @@ TERMS: Final = (
          ("replica", "sloppy quorum", "acknowledgement"), "messages", "concepts/replication"),
     Term("re-replication", ("re-replicate", "rebuild", "removed", "eviction"),
          "The creation of new replicas on other nodes to replace those of a node that stays dead.",
-         "It starts when the dead node is removed from the ring.",
+         "It starts when `forget` or a teaching cluster's timer removes the dead node from the ring.",
          ("dead", "rebalancing"), "recovery", "operations/maintenance"),
     Term("read repair", (),
          "When a read finds an outdated replica, the coordinator sends that replica the newer version.",

@@ -161,7 +161,8 @@ class Incident(Struct, frozen=True):
     suspicion.
     """
     fault: str
-    """Kind of the injected fault, such as "kill", "pause" or "cut". Empty if the cause is unknown.
+    """Kind of the injected fault, such as "kill", "pause" or "cut", or "stop" if the subject announced
+    its stop. Empty if the cause is unknown.
     """
     stages: tuple[IncidentStage, ...]
     ended: int = 0
@@ -219,6 +220,8 @@ class Incident(Struct, frozen=True):
     """The stages that had to wait because a demo held their timers."""
     seen_again_at: int = 0
     """Time at which a peer first reported the failed member as alive again, or 0 if none has."""
+    is_announced: bool = False
+    """Whether the peers learned of a stop from the subject, so that no node had to detect it."""
 
     @property
     def subjects(self) -> tuple[NodeId, ...]:

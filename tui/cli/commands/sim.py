@@ -64,6 +64,7 @@ SCHEDULES: Final = (
     "repeats",
     "restarts",
     "copies",
+    "stops",
 )
 """Copy of `cluster.sim.options.FaultProfile`, which is too slow to import for `--help`."""
 NODES: Final = (3, 1_000)

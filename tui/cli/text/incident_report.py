@@ -48,7 +48,7 @@ from tui.status.text.incident_summary import (
     headline,
     qualify_duration,
 )
-from tui.status.text.stage_text import needs_its_replicas, stage_title
+from tui.status.text.stage_text import stage_title
 from tui.view.episodes.model import episode_id_of
 from tui.view.format import counted, duration, joined, log_source_label, with_verb
 from tui.view.model import EventLine
@@ -292,7 +292,7 @@ def _stage_diagrams(history: RecordedHistory, incident: Incident) -> Iterator[st
         picture = stage_picture(view, account, stage, view.followed.key)
         text = stage_as_text(scene, picture, episode_id_of(account), is_running=not stage.ended)
         if text.messages:
-            title = stage_title(stage.name, (), copies_replicas=needs_its_replicas(incident))
+            title = stage_title(stage.name, (), incident)
             yield from ("", f"### Messages: {title} ({nodes})", "")
             sentences = wrap_lines(text.caption.wordings[0], WIDTH)
             yield from _code_block([*sentences, "", *text.names, *text.messages, *text.values])
@@ -359,7 +359,7 @@ def _stage_rows(history: RecordedHistory, episode: _Episode) -> Iterator[Row]:
         stages = displayed_stages(history, incident)
         begun = [stage for stage in stages if stage.began and not stage.skipped]
         for stage in sorted(begun, key=lambda each: each.began):
-            title = stage_title(stage.name, titles, copies_replicas=needs_its_replicas(incident))
+            title = stage_title(stage.name, titles, incident)
             is_partial = has_partial_figures(incident, stage.name)
             result = format_stage_item_count(stage, is_partial=is_partial) or "done"
             if stage.name == "one view" and engine_info(history.view) is not None:

@@ -68,7 +68,6 @@ from tui.status.text.older_failures import absent_without_incident, older_failur
 from tui.status.text.stage_text import (
     DeclaredTitles,
     describe_stage_blocker,
-    needs_its_replicas,
     stage_title,
 )
 from tui.view.episodes.model import EpisodeId, episode_id_of
@@ -620,7 +619,7 @@ def _stage_row(
     is_undated = stage.state == "done" and stage.name in _DETECTION and _lacks_suspicion(incident)
     if is_undated or stage.waiting_on == NOT_MEASURED:
         took = NOT_MEASURED
-    title = stage_title(stage.name, titles, copies_replicas=needs_its_replicas(incident))
+    title = stage_title(stage.name, titles, incident)
     return ["", title, offset, took, stage.witness, _stage_details(incident, stage)]
 
 

@@ -28,6 +28,15 @@ def membership_matrix(view: ClusterView, now: int) -> dict[str, dict[str, str]]:
     }
 
 
+def membership_labels(view: ClusterView, now: int) -> dict[str, dict[str, str]]:
+    """Return `membership_matrix` for a reader. Unlike JSON, it tells "stopped" from "dead"."""
+    labels: dict[str, dict[str, str]] = {}
+    for observer in member_agreement(view, now).observers:
+        beliefs = view.nodes[observer].beliefs
+        labels[observer] = {name: belief.label_of(name) for name, belief in beliefs.items()}
+    return labels
+
+
 def members_text(matrix: dict[str, dict[str, str]], names: Sequence[str]) -> list[str]:
     """Format the membership states as a table. Each row shows the states that one node reports for
     the other nodes.

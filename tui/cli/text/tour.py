@@ -31,7 +31,7 @@ from tui.status.details.key_copies import TEMPORARY
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 from tui.status.text.incident_summary import fault_label
-from tui.status.text.stage_text import needs_its_replicas, stage_title
+from tui.status.text.stage_text import stage_title
 from tui.view.episodes.model import OBSERVATION_US, EpisodeId, episode_id_of
 from tui.view.format import counted, joined
 from tui.view.model import ClusterView
@@ -170,7 +170,7 @@ class TourText:
             picture = join_or_drain_picture(view, episode, key)
         else:
             number = sum(each.episode == episode for each in self._printed)
-            stage = stage_title(name, (), copies_replicas=needs_its_replicas(incident))
+            stage = stage_title(name, (), incident)
             title = f"Stage {number}: {stage}"
             if len(self._incidents()) > 1:
                 title += f" ({joined(incident.subjects) or 'all nodes'}: {fault_label(incident)})"

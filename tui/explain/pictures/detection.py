@@ -204,12 +204,22 @@ def dead(stage: Stage) -> StagePicture:
         verdicts = [each for each in verdicts if each.at >= stage.record.began]
     if not verdicts:
         return unobserved("opinion", "a dead node")
+    if stage.incident is not None and stage.incident.is_announced:
+        return _announced_stop(stage, verdicts)
     own = [each for each in verdicts if not each.peer]
     decided = marks("opinion", own, _dead_labels, "dead")
     told = gossip_rows(verdicts, _gossip_labels)
     steps = decided + told
     text = _verdict_caption(stage, own, [each for each in verdicts if each.peer])
     return picture(steps, [*decided, *told][:2], text, opinions_figure(stage))
+
+
+def _announced_stop(stage: Stage, reports: Sequence[Report]) -> StagePicture:
+    told = gossip_rows(reports, lambda each: (f"{each.about} is stopping", "stopping"))
+    first = f"{stage.subject} told its peers that it is stopping."
+    text = caption("gossip", "warn", (first, "It remains a member, and keeps its data."))
+    text = text.stating(opinion_meaning(reports, stage.subject))
+    return picture(told, told[:2], text, opinions_figure(stage))
 
 
 def _dead_labels(report: Report) -> tuple[str, ...]:

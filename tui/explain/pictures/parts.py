@@ -169,7 +169,10 @@ def opinions_figure(stage: Stage) -> Figure | None:
         if node.name in suspecting:
             worst = min(worst, MemberState.SUSPECT)  # The first verdict belongs to the next stage.
         is_content = worst is MemberState.ALIVE and not stage.subject
-        texts = ALL_ALIVE if is_content else sees_texts(worst, count, peers)
+        are_stopped = stage.incident is not None and stage.incident.is_announced
+        texts = (
+            ALL_ALIVE if is_content else sees_texts(worst, count, peers, are_stopped=are_stopped)
+        )
         meaning = Meaning("opinion", targets=peers, count=count, code=worst.label)
         cells[node.name] = Cell(texts, _STATE_ROLES[worst], meaning)
     return Figure("sees", cells)

@@ -26,7 +26,7 @@ from tui.status.text.event_rows import (
 _STAGE_OF_KIND: Final[dict[str, StageName]] = {
     **dict.fromkeys(("probe", "window.close", "proc.state"), "silent"),
     "suspect": "suspected",
-    **dict.fromkeys(("dead", "rooms.died", "rooms.recovered"), "dead"),
+    **dict.fromkeys(("dead", "stopped", "rooms.died", "rooms.recovered"), "dead"),
     **dict.fromkeys(("follows", "master.chosen", "reign.begin", "reign.end", "slots"), "promoted"),
     "hints.stored": "hints",
     **dict.fromkeys(("removed", "ring", "owner.filled", "hints.delivered", "hint.over"), "rebuilt"),

@@ -45,7 +45,7 @@ ENTRIES: Final = (
       "Other nodes keep the writes for an unreachable replica as hints, and deliver them when it returns.",
       describe_hints, screens=_RECOVERY, figure="hints"),
     E(("Re-replicate", "rebuilt", "new replicas", "leaves the ring"),
-      "A node that stays dead is removed from the ring. Other nodes then rebuild its replicas.",
+      "After `forget`, other nodes rebuild a node's replicas. A teaching cluster also removes a node that stays dead.",
       describe_replicas),
     E(("Rejoin", "rejoin", "is back", "back", "returns", "returned"),
       "The node is reachable again, and gossip informs the other nodes.", describe_incidents, screens=_LOGS,

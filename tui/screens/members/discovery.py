@@ -21,6 +21,7 @@ _VERBS: Final = {
     MemberState.REMOVED: "removed {subject} from the ring",
     MemberState.LEFT: "learned that {subject} left",
 }
+_LEARNED_OF_STOP: Final = "learned that {subject} stopped"
 _TITLES: Final = {
     MemberState.ALIVE: "Announcement",
     MemberState.SUSPECT: "Suspicion",
@@ -52,7 +53,9 @@ def describe_sources(subject: NodeId, holders: Mapping[NodeId, Belief]) -> str:
     sentences: list[str] = []
     for reason, names in by_reason.items():
         nodes = joined(sorted(names, key=natural_sort_key))
-        predicate = _VERBS[holders[names[0]].state] + reason
+        belief = holders[names[0]]
+        verb = _LEARNED_OF_STOP if belief.shows_stop_of(subject) else _VERBS[belief.state]
+        predicate = verb + reason
         words = _SINGULAR if len(names) == 1 else _PLURAL
         sentences.append(f"{nodes} {predicate.format(subject=subject, **words)}.")
     return " ".join(sentences)
@@ -73,6 +76,8 @@ def discovery_steps(
     """Return what led to the opinion of `holders`, oldest first. The last step is that opinion."""
     first = next(iter(holders.values()))
     last = DiscoveryStep(first.since, _TITLES[first.state], describe_sources(subject, holders))
+    if first.shows_stop_of(subject):
+        return [last._replace(title="Announcement")]
     incidents = (
         each for each in reversed(incident_accounts(view, now)) if each.is_failure_of(subject)
     )

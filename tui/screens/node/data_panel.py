@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.analysis.node_problems import is_disk_low
-from cluster.config import MembershipConfig
+from cluster.config import NEVER_US, MembershipConfig
 from cluster.facts import SuspicionEvidence
 from cluster.membership.suspicion import suspicion_timeout_us
 from cluster.values.members import MemberState
@@ -201,6 +201,9 @@ def failure_detector_fields(scene: Scene) -> list[LabelledValue]:
     silent, refused = (
         _format_suspicion_timeouts(membership, kind, nodes) for kind in ("silent", "refused")
     )
+    removal = "only by `forget`"
+    if membership.evict_after_us != NEVER_US:
+        removal = f"after {duration(membership.evict_after_us)} dead"
     return [
         LabelledValue("profile", config.profile),
         LabelledValue("probe interval", duration(membership.probe_period_us)),
@@ -209,7 +212,7 @@ def failure_detector_fields(scene: Scene) -> list[LabelledValue]:
         ),
         LabelledValue("suspicion timeout", f"{silent} if the peer is silent"),
         LabelledValue("", f"{refused} if its port is closed"),
-        LabelledValue("removal from ring", f"after {duration(membership.evict_after_us)} dead"),
+        LabelledValue("removal from ring", removal),
         LabelledValue(
             "gossip",
             f"{membership.gossip_fanout} peers every {duration(membership.gossip_period_us)}",

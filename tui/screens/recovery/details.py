@@ -21,7 +21,7 @@ from tui.status.state.masters import architecture_of
 from tui.status.state.rates import qualify_total
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.status.text.incident_summary import has_partial_figures, stage_count_text_and_verb
-from tui.status.text.stage_text import TERMS, describe_stage_blocker
+from tui.status.text.stage_text import TERMS, describe_stage_blocker, stop_texts
 from tui.view.format import with_verb
 
 _BRIEF_WAITS: Final = {
@@ -154,7 +154,7 @@ def _achievement_texts(
 
 
 def _result_template(incident: IncidentAccount, stage: IncidentStage) -> str:
-    texts = TERMS[stage.name]
+    texts = stop_texts(stage.name, incident) or TERMS[stage.name]
     if stage.name == "suspected" and incident.is_network_wide:
         return "running nodes were suspected"
     if stage.name == "suspected" and not incident.stage("dead").began:

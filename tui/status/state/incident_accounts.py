@@ -26,6 +26,7 @@ from cluster.values.snapshot import ReportedFigure
 from tui.status.state.agreement import DEAD, REMOVED, member_agreement
 from tui.status.state.assessment import assess
 from tui.status.state.masters import architecture_of
+from tui.status.state.removal import will_be_removed
 from tui.status.state.requirements import outdated_replicas
 from tui.status.state.system import detected_before_first_poll, engine_info
 from tui.view.episodes.model import START, episode_id_of
@@ -154,6 +155,19 @@ def incident_stage_names(view: ClusterView, incident: Incident | None) -> tuple[
     )
 
 
+def _skip_if_impossible(
+    view: ClusterView, incident: Incident, stage: IncidentStage
+) -> IncidentStage:
+    """Skip the detection of a stop that was announced, and a removal that no timer will start."""
+    if incident.is_announced and stage.name in ("silent", "suspected"):
+        return IncidentStage(stage.name, skipped=True, waiting_on="not needed after a stop")
+    if stage.name != "rebuilt" or stage.began or stage.skipped or engine_info(view) is not None:
+        return stage
+    if incident.is_announced or not will_be_removed(view, incident.subject):
+        return IncidentStage(stage.name, skipped=True, waiting_on="only after `forget`")
+    return stage
+
+
 def applicable_stages(
     view: ClusterView, now: int, incident: Incident | None
 ) -> list[IncidentStage]:
@@ -168,6 +182,7 @@ def applicable_stages(
                 _adjust_stage_end_for_netsplit(view, now, incident, s) if s.name == "dead" else s
                 for s in stages
             ]
+        stages = [_skip_if_impossible(view, incident, stage) for stage in stages]
     architecture = architecture_of(view)
     if architecture != "masterless" and engine_info(view) is None:
         stages = [stage for stage in stages if stage.name not in REQUIRED_FIGURE]

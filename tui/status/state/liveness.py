@@ -8,22 +8,53 @@ whether a node can serve a request reads `NodeView.cannot_respond`, which claims
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Literal
+from typing import Final, Literal
 
 from cluster.analysis.incidents.model import Incident
-from cluster.api.http_client import REFUSES
+from cluster.api.http_client import HANGS, REFUSES
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import is_live, member_agreement
+from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, is_stopped_for_launcher
 
 Liveness = Literal["running", "stopped", "unread"]
 """What the observer knows about a node's process.
 
 - `running`: the node has reported recently.
-- `stopped`: its launcher has ended or paused the process. For another command of the same user, the
-  evidence is that the peers have lost the node and its port on this machine is closed.
+- `stopped`: the node has announced its stop, or its launcher has ended or paused the process. For
+  another command of the same user, the evidence is that the peers have lost the node and its port on
+  this machine is closed.
 - `unread`: there is evidence of neither. No sentence may say that such a node isn't running.
 """
+
+
+_STOPS: Final = IdentityCache[frozenset[NodeId]](8)
+
+
+def announced_stops(view: ClusterView) -> frozenset[NodeId]:
+    """Return the nodes whose latest known process has told a peer that it is stopping."""
+    return _STOPS.get(view.nodes, None, lambda: _find_announced_stops(view))
+
+
+def _find_announced_stops(view: ClusterView) -> frozenset[NodeId]:
+    stopped_in: dict[NodeId, int] = {}
+    for peer in view.nodes.values():
+        for name, belief in peer.beliefs.items():
+            if belief.accuser and belief.shows_stop_of(name):
+                stopped_in[name] = max(belief.epoch, stopped_in.get(name, 0))
+    return frozenset(
+        name for name, epoch in stopped_in.items() if not _has_later_process(view, name, epoch)
+    )
+
+
+def _has_later_process(view: ClusterView, name: NodeId, epoch: int) -> bool:
+    node = view.nodes.get(name)
+    if node is None or node.epoch > epoch or node.process == "starting":
+        return True
+    if node.window_fails == HANGS:
+        return True  # A process accepts connections at the node's address.
+    beliefs = (peer.beliefs[name] for peer in view.nodes.values() if name in peer.beliefs)
+    return any(belief.epoch > epoch for belief in beliefs)
 
 
 def liveness(view: ClusterView, name: NodeId, now: int) -> Liveness:
@@ -32,7 +63,7 @@ def liveness(view: ClusterView, name: NodeId, now: int) -> Liveness:
         return "unread"
     if is_live(node, now):
         return "running"
-    if is_stopped_for_launcher(view, name):
+    if is_stopped_for_launcher(view, name) or name in announced_stops(view):
         return "stopped"
     # `Simulation.status` has no ports to probe, but it reads every running node at once.
     if view.launcher == "simulation" or (view.launcher and node.window_fails == REFUSES):

@@ -497,9 +497,7 @@ def _failure_detection_rows(trace: CausalTrace, is_external: bool) -> Iterator[S
             case MessageSent() if fact.id not in repeated:
                 row = _message_row(fact, arrows[fact.id])
                 if claim := news.get(arrows[fact.id].received):
-                    row = replace(
-                        row, labels=(f"gossip: {claim.name} is {claim.state.label}", "gossip")
-                    )
+                    row = replace(row, labels=(f"gossip: {claim.name} is {claim.label}", "gossip"))
                 yield row
             case ProbeMissed(target=target, waited_us=waited) if step is missed[0]:
                 text = (
@@ -527,7 +525,7 @@ def _with_polling_note(row: SequenceRow, changes: list[Fact], member: Claim) -> 
     An external system doesn't report how or exactly when such a change happened.
     """
     text = (
-        f"{joined([fact.node for fact in changes])} reported {member.name} as {member.state.label}.",
+        f"{joined([fact.node for fact in changes])} reported {member.name} as {member.label}.",
         "The time is that of the poll that found the change.",
     )
     return replace(row, explanation=text)

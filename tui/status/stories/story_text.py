@@ -105,11 +105,7 @@ def _membership_label(fact: Fact, omit_name_of: NodeId | None) -> str:
         case SuspicionRefuted():
             return "refutes"
         case MemberChanged(claim=claim):
-            return (
-                claim.state.label
-                if claim.name == omit_name_of
-                else f"{claim.name} {claim.state.label}"
-            )
+            return claim.label if claim.name == omit_name_of else f"{claim.name} {claim.label}"
         case _:
             return ""
 
@@ -135,7 +131,7 @@ def describe_step(step: TraceStep, story: CausalTrace) -> str:
             return f"{fact.node} gets no reply from {target} in {latency(waited)}{others}"
         case MemberChanged(claim=claim, reporter=reporter):
             source = f", as reported by {reporter}" if reporter not in (fact.node, "") else ""
-            return f"{fact.node} marks {claim.name} as {claim.state.label}{source}"
+            return f"{fact.node} marks {claim.name} as {claim.label}{source}"
         case SuspicionRaised(subject=subject, accuser=accuser, evidence=evidence):
             reason = "refused a connection" if evidence == "refused" else "is silent"
             return f"{fact.node} suspects {subject}, which {reason} (reported by {accuser})"

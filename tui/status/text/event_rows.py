@@ -69,10 +69,10 @@ _STARTS: Final = ("fault.begin.start", "fault.end.kill")
 _ACCUSATIONS: Final = ("probe", "suspect", "dead")
 SUSPICION_KINDS: Final = ("probe", "suspect", "suspect.refute", "alive", "member.flap")
 """The kinds of line that a suspicion of a running node produces, from its cause to its end."""
-_STATE_CHANGES: Final = ("suspect", "dead", "removed", "alive", "rejoined")
+_STATE_CHANGES: Final = ("suspect", "dead", "stopped", "removed", "alive", "rejoined")
 _UNDONE_KINDS: Final[dict[str, tuple[str, ...]]] = {
-    **dict.fromkeys(("alive", "rejoined"), _ACCUSATIONS),
-    **dict.fromkeys(("dead", "removed"), ("alive", "rejoined")),
+    **dict.fromkeys(("alive", "rejoined"), (*_ACCUSATIONS, "stopped")),
+    **dict.fromkeys(("dead", "stopped", "removed"), ("alive", "rejoined")),
 }
 """The kinds of row that a line ends, so that the last row about a node shows its latest state."""
 _SEVERAL: Final = "several nodes"
@@ -80,7 +80,7 @@ _AT_LEAST_ONE: Final = "at least one node"
 _NUMBER_WORDS: Final = {3: "three", 4: "four", 5: "five", 6: "six", 7: "seven", 8: "eight"}
 _IMPORTANT: Final = frozenset(
     {
-        *("suspect", "dead", "removed", "rejoined", "alive", "left", "forgotten"),
+        *("suspect", "dead", "stopped", "removed", "rejoined", "alive", "left", "forgotten"),
         *("hints.delivered", "rooms.recovered", "reign.begin", "reign.end", "slots"),
         *("service.seen", "load.count", "drain.end"),
     }

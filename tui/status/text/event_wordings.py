@@ -95,6 +95,9 @@ WORDINGS: Final[dict[str, EventWording]] = {
         collapsed="{subjects} {was} marked as dead",
         mutual="{nodes} marked each other as dead",
     ),
+    "stopped": EventWording(
+        "{nodes} learned that {subjects} stopped", briefs=("{subjects} stopped",)
+    ),
     "removed": EventWording(
         "{nodes} removed {subjects} from the cluster",
         briefs=("{subjects} {was} removed", "{subjects} removed"),

@@ -8,7 +8,7 @@ from typing import Final, Protocol
 
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from cluster.values.faults import FAULTS
-from cluster.values.members import NodeId
+from cluster.values.members import STOPPED, NodeId
 from tui.status.state.node_states import NodeState
 from tui.view.format import capitalized, counted, duration, joined
 
@@ -32,6 +32,8 @@ def incident_state_label(incident: Incident, states: NodeStates = NO_STATES) -> 
         return state.label
     if incident.removed:
         return "removed"
+    if incident.fault == "stop":
+        return STOPPED
     begun = [s for s in incident.stages if s.began and s.name in _STAGE_LABELS]
     return _STAGE_LABELS[begun[-1].name] if begun else "silent"
 
@@ -181,7 +183,7 @@ def time_to_declare_dead_us(incident: Incident) -> int:
     """Return the microseconds until the failed node was declared dead, or 0 if not every node
     marked it as dead or a history is missing. In a network split, the first declaration counts.
     """
-    if incident.began_earlier or incident.lacks_witnesses:
+    if incident.began_earlier or incident.lacks_witnesses or incident.is_announced:
         return 0
     known = detection_time_us(incident)
     if known and incident.fault == "partition":

@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.values.members import MemberState
+from cluster.values.members import STOPPED, MemberState
 from tui.view.format import counted
 
 ALL_ALIVE: Final = ("all alive", "all up")
@@ -19,13 +19,17 @@ _MARKS: Final = {MemberState.SUSPECT: "◐", MemberState.DEAD: "✕", MemberStat
 NAMED_MAX: Final = 4
 
 
-def sees_texts(state: MemberState, count: int, names: Sequence[str] = ()) -> tuple[str, ...]:
+def sees_texts(
+    state: MemberState, count: int, names: Sequence[str] = (), *, are_stopped: bool = False
+) -> tuple[str, ...]:
     """Return "n4,n5 dead", "2 nodes dead", "✕ n4,n5" and "dead: 2", for `count` peers that have the
     same state.
 
     A leading number would look like a name, and a count of live peers would imply that the rest aren't.
     """
     words = tuple(dict.fromkeys((state.label, _ABBREVIATIONS.get(state, state.label))))
+    if are_stopped and state is MemberState.DEAD:
+        words = (STOPPED, "off")
     lists = _name_lists(names)
     named = [f"{each} {word}" for word in words for each in lists]
     if state is MemberState.ALIVE:

@@ -129,6 +129,11 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         "placement.",
         result="members and rings agree"),
 }
+_AFTER_STOP: Final = StageTexts(
+    "Stopped", ("it notifies its peers", "peers learn it", "gossip"),
+    "{node} was stopped on purpose, and remains a member. The stage ends when the news has reached "
+    "every live node.",
+    result="{peers} know that {node} stopped")
 # fmt: on
 _HEADLINES: Final[dict[StageName, tuple[str, str]]] = {
     "silent": ("{node} stops answering", "Messages get lost"),
@@ -152,6 +157,8 @@ class Failure(Protocol):
     @property
     def sides(self) -> Sequence[Sequence[str]]: ...
     @property
+    def fault(self) -> str | None: ...
+    @property
     def removed(self) -> bool: ...
     @property
     def wiped(self) -> bool: ...
@@ -166,12 +173,18 @@ def needs_its_replicas(incident: Failure | None) -> bool:
     return incident.removed or incident.wiped or incident.returned_empty
 
 
-def stage_title(name: StageName, declared: DeclaredTitles, *, copies_replicas: bool = False) -> str:
-    """Return the name of a recovery stage in all text output. An adapter can declare its own.
-    `copies_replicas` is the result of `needs_its_replicas`.
-    """
-    if name == "returned" and copies_replicas:
+def stop_texts(name: StageName, incident: Failure | None) -> StageTexts | None:
+    """Return the texts of a stage if they differ because the node was stopped on purpose."""
+    is_stop = incident is not None and incident.fault == "stop"
+    return _AFTER_STOP if is_stop and name == "dead" else None
+
+
+def stage_title(name: StageName, declared: DeclaredTitles, incident: Failure | None = None) -> str:
+    """Return the name of a recovery stage in all text output. An adapter can declare its own."""
+    if name == "returned" and needs_its_replicas(incident):
         return "Catch up"
+    if texts := stop_texts(name, incident):
+        return texts.title
     return dict(declared).get(name) or TERMS[name].title
 
 
@@ -179,6 +192,8 @@ def stage_headline(name: StageName, incident: Incident) -> str:
     of_node, of_network = _HEADLINES[name]
     if incident.sides or not incident.subject:
         return of_network
+    if stop_texts(name, incident):
+        return f"{incident.subject} stops"
     return of_node.format(node=incident.subject)
 
 

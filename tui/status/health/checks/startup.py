@@ -94,6 +94,30 @@ def check_missed_facts(assessment: Assessment) -> Iterator[Finding]:
         yield info_finding("facts-missed", f"The dashboard missed {counted(view.lost, 'event')}")
 
 
+def check_waiting_nodes(assessment: Assessment) -> Iterator[Finding]:
+    """Report the empty nodes that wait for their cluster. The node's own reason names what it awaits."""
+    if assessment.keepers:
+        return  # `check_keepers` names the absent members.
+    by_reason: dict[str, list[NodeId]] = {}
+    for node in assessment.live_nodes:
+        # A launcher starts the awaited nodes at the same time.
+        is_starting = assessment.now - node.started_at < COMING_US
+        if node.rejoin_wait and (is_inspected(assessment.view) or not is_starting):
+            by_reason.setdefault(node.rejoin_wait, []).append(node.name)
+    for reason, names in by_reason.items():
+        impact = f"{with_verb(names, 'is', 'are')} waiting to join"
+        cause = reason if len(names) == 1 else f"each reports that {reason}"
+        yield Finding(
+            "node-waiting",
+            impact,
+            cause,
+            tuple(names),
+            summary=f"{impact}: {cause}",
+            short=impact,
+            next_step="start the awaited nodes, or correct --join",
+        )
+
+
 def check_startup(assessment: Assessment) -> list[Finding]:
     """Report the progress of a cluster that is forming and has had no failure yet."""
     view, membership = assessment.view, assessment.membership

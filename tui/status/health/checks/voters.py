@@ -101,8 +101,8 @@ def check_voters(assessment: Assessment) -> list[Finding]:
 
 
 def check_departed_voters(assessment: Assessment) -> Iterator[Finding]:
-    """Report the founders that have left. That raises no alarm, because a founder also leaves
-    during a rolling restart with SIGTERM.
+    """Report the founders that have left. That raises no alarm, because a founder of version
+    0.15 also leaves during a rolling upgrade.
     """
     electorate = _classify_voters(assessment.view, assessment.membership)
     if electorate is None or not electorate.departed or not assessment.masters:
