@@ -299,7 +299,6 @@ _RATES: Final[dict[FaultProfile, tuple[FaultRate, ...]]] = {
         FaultRate("join", 6 * SECOND, 5 * SECOND, 40 * SECOND),
         FaultRate("leave", 9 * SECOND, 2 * SECOND, 20 * SECOND),
     ),
-    "stops": (FaultRate("stop", 4 * SECOND, 100 * MS, 12 * SECOND),),
     "lost": (
         FaultRate("forget", 9 * SECOND, 4 * SECOND, 14 * SECOND),
         FaultRate("kill", 10 * SECOND, 100 * MS, 3 * SECOND),
@@ -310,10 +309,22 @@ _RATES: Final[dict[FaultProfile, tuple[FaultRate, ...]]] = {
         FaultRate("pause", 10 * SECOND, 100 * MS, 4 * SECOND),
     ),
     **dict.fromkeys(
-        ("calm", "swizzle", "outage", "steps", "voters", "restarts", "copies", *REPORTED_FAILURES),
+        (
+            "calm",
+            "swizzle",
+            "outage",
+            "steps",
+            "voters",
+            "restarts",
+            "copies",
+            "stops",
+            *REPORTED_FAILURES,
+        ),
         (),
     ),
 }
+_STOPS: Final = FaultRate("stop", 4 * SECOND, 100 * MS, 12 * SECOND)
+"""The rate of `stops`. In `_RATES`, it would change the run of every released seed of `hell`."""
 _SWIZZLES: Final[dict[FaultProfile, int]] = {"swizzle": 10 * SECOND, "hell": 25 * SECOND}
 JOINS_MAX: Final = 3
 """Maximum number of nodes that join, which keeps the cluster close to its configured size."""
@@ -326,8 +337,7 @@ def fault_rates(name: FaultProfile) -> tuple[FaultRate, ...]:
     if name != "hell":
         return _RATES[name]
     rates_by_kind: dict[LastingFault, FaultRate] = {}
-    # With `stops`, the released seeds of `hell` would have other runs.
-    for rate in chain.from_iterable(_RATES[each] for each in _RATES if each != "stops"):
+    for rate in chain.from_iterable(_RATES.values()):
         rates_by_kind.setdefault(rate.kind, rate)
     return tuple(
         replace(f, every_us=f.every_us * HELL_INTERVAL_FACTOR) for f in rates_by_kind.values()
@@ -355,6 +365,8 @@ def generate_faults(options: SimOptions) -> tuple[TimedFault, ...]:
         episodes += generate_restart_faults(options, streams.stream("faults/restarts"))
     if options.faults == "copies":
         episodes += _stale_copy_faults(options, streams.stream("faults/copies"))
+    if options.faults == "stops":
+        episodes += _faults_at_rate(options, _STOPS, streams.stream("faults/stop"))
     if options.faults in REPORTED_FAILURES:
         episodes += REPORTED_FAILURES[options.faults].draw(options, streams.stream("faults/story"))
     if options.majority:

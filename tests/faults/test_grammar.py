@@ -30,7 +30,18 @@ from tui.view.model import ClusterView, NodeView
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 VIEW = ClusterView(nodes={name: NodeView(name) for name in NAMES})
-NODE_VERBS = ("kill", "start", "pause", "resume", "isolate", "wipe", "drain", "undrain", "leave")
+NODE_VERBS = (
+    "kill",
+    "start",
+    "pause",
+    "resume",
+    "isolate",
+    "wipe",
+    "drain",
+    "undrain",
+    "leave",
+    "stop",
+)
 SPELLINGS = {
     **{FaultAction(verb): [verb] for verb in ("heal", "reconnect", "add", "undo")},
     **{FaultAction(verb, ("n3",)): [f"{verb} n3", f"{verb}  n3 "] for verb in NODE_VERBS},

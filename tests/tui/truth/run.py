@@ -66,7 +66,8 @@ def setup_of(seed: int) -> Setup:
     of architecture and fault schedule.
     """
     # `draw_wipes` covers the outages of `restarts`, and a rejected copy changes no screen.
-    names = [name for name in get_args(FaultProfile) if name not in ("restarts", "copies")]
+    # `stops` has its own test, so that the other seeds keep their schedules.
+    names = [name for name in get_args(FaultProfile) if name not in ("restarts", "copies", "stops")]
     faults = names[seed % len(names)]
     nodes = REPORTED_FAILURE_NODES.get(faults) or Random(seed).choice((3, 5, 5))
     architecture = ARCHITECTURES[(seed + seed // len(names)) % len(ARCHITECTURES)]

@@ -87,6 +87,8 @@ def _detection(view: ClusterView, incident: IncidentAccount) -> Caption:
     # An observer recognizes a split only after some seconds, and then keeps the second sentence.
     if incident.fault in ("partition", "isolate") and not incident.false_alarm:
         return split_caption(incident.subjects)
+    if incident.is_announced:
+        return _brief_stage_caption(view, incident, "dead")
     first = "The network split." if incident.sides else f"{incident.subject} went silent."
     if is_repeated := is_symptom(view, incident):
         first = "Pings keep going unanswered."

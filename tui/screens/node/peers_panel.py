@@ -96,7 +96,7 @@ def _peer_state_cell(scene: Scene, observer: NodeView, peer: NodeView) -> Styled
     if belief is None:
         return f"{glyphs.joining} unknown", "joining"
     symbol, role = state_glyph(glyphs, belief.state)
-    return f"{symbol} {belief.state.name.lower()}", role
+    return f"{symbol} {belief.label_of(peer.name)}", role
 
 
 def _rtt_cell(

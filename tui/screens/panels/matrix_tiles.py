@@ -16,6 +16,7 @@ from tui.screens.panels.members_table import current_master_cell
 from tui.screens.panels.parts import node_name_colour, paint_master_symbol, state_glyph
 from tui.status.state.agreement import MemberViews, disagrees_with_majority, member_agreement
 from tui.status.state.coverage import has_left
+from tui.status.state.liveness import announced_stops
 from tui.status.state.masters import architecture_of
 from tui.status.state.member_views import agreeing_peer_counts
 from tui.status.state.system import engine_info, has_suspect_state
@@ -169,6 +170,8 @@ def _matrix_legend(
     beliefs = (belief for name in membership.observers for belief in nodes[name].beliefs.values())
     if not has_suspect_state(scene.view) and all(b.state != MemberState.SUSPECT for b in beliefs):
         del entries[1]
+    if announced_stops(scene.view):
+        entries[-1] = (glyphs.dead, "dead", "dead or stopped")
     if any(
         _differs_from_its_side(nodes[name], peer, membership)
         for name in membership.observers
@@ -239,7 +242,7 @@ def _peer_state_tile(
     # Without colour, all fills look alike, so only the problems are filled.
     plain = role not in _FILLS or (role == "alive" and not scene.colour)
     role, fill = (role, "bar.bg") if plain else _FILLS[role]
-    word = belief.state.name.lower()
+    word = belief.label_of(peer)
     return _Tile((f"{symbol} {word}", symbol), role, fill, odd)
 
 

@@ -133,7 +133,7 @@ _AFTER_STOP: Final = StageTexts(
     "Stopped", ("it notifies its peers", "peers learn it", "gossip"),
     "{node} was stopped on purpose, and remains a member. The stage ends when the news has reached "
     "every live node.",
-    result="{peers} know that {node} stopped")
+    result="{peers} learned of the stop")
 # fmt: on
 _HEADLINES: Final[dict[StageName, tuple[str, str]]] = {
     "silent": ("{node} stops answering", "Messages get lost"),
