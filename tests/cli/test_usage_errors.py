@@ -156,7 +156,13 @@ def test_invalid_address_offers_the_schemes_that_the_command_accepts(capsys, com
 @pytest.mark.wording
 @pytest.mark.parametrize(
     ("typed", "meant"),
-    [("tour", "demo --tour"), ("stop", "Ctrl-C"), ("stop n3", "kill -9"), ("ring a.key", "--key")],
+    [
+        ("tour", "demo --tour"),
+        ("stop", "Ctrl-C"),
+        ("stop n3", "`kill` "),
+        ("kill n3", "kill -9"),
+        ("ring a.key", "--key"),
+    ],
 )
 def test_error_names_what_the_user_probably_meant(capsys, typed: str, meant: str) -> None:
     assert meant in usage_error(capsys, typed)

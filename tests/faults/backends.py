@@ -78,7 +78,9 @@ class Simulator:
 
 
 class PublicSimulation:
-    supported = frozenset({"kill", "wipe", "start", "pause", "resume", "split", "heal", "add"})
+    supported = frozenset(
+        {"kill", "stop", "wipe", "start", "pause", "resume", "split", "heal", "add"}
+    )
 
     def __init__(self) -> None:
         self._simulation = Simulation(NODES, seed=1)

@@ -97,6 +97,14 @@ SCENARIOS = {
         Step("heal"),
     ],
     "undo restarts a node": [Step("pause n1", paused="1"), Step("kill n1", down="1"), Step("undo")],
+    "stop": [
+        Step("pause n2", paused="2"),
+        *rejected("stop n2"),
+        Step("resume n2"),
+        Step("stop n2", down="2"),
+        *rejected("stop n2"),
+        Step("start n2"),
+    ],
     "wipe": [Step("wipe n3", down="3"), Step("wipe n3", down="3"), Step("start n3")],
     "an added node joins the unlisted side": [
         Step("split n1,n2,n3", cut="123|4"),

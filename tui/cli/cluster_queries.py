@@ -279,7 +279,9 @@ def fetch_failure_history(
     }  # fmt: skip
     facts = [fact for history in histories.values() for fact in history]
     facts.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
-    return FailureHistory(facts, list(histories), list(failures), forgotten, failures)
+    stopped = {claim.name for claim in members if claim.has_stopped}
+    unexplained = {name: failure for name, failure in failures.items() if name not in stopped}
+    return FailureHistory(facts, list(histories), list(failures), forgotten, unexplained)
 
 
 def query_each_node(

@@ -47,6 +47,10 @@ def test_frames_of_a_random_run_are_true(seed: int) -> None:
         pytest.param(
             "failover", 5, TimedFault(1, "partition", 0, 0, "n1", ("n2",)), id="two-masters"
         ),
+        pytest.param("masterless", 5, TimedFault(1, "stop", 0, 0, "n3"), id="stopped"),
+        pytest.param(
+            "majority", 3, TimedFault(1, "stop", 0, 5 * SECOND, "n1"), id="stopped-master"
+        ),
         pytest.param("single", 3, TimedFault(1, "kill", 0, 0, "n1"), id="only-master"),
     ],
 )

@@ -15,6 +15,7 @@ from tui.screens.panels.matrix_groups import paint_grouped_matrix
 from tui.screens.panels.members_table import current_master_cell
 from tui.screens.panels.parts import node_name_colour, paint_master_symbol, state_glyph
 from tui.status.state.agreement import MemberViews, disagrees_with_majority, member_agreement
+from tui.status.state.assessment import assess
 from tui.status.state.coverage import has_left
 from tui.status.state.liveness import announced_stops
 from tui.status.state.masters import architecture_of
@@ -170,8 +171,9 @@ def _matrix_legend(
     beliefs = (belief for name in membership.observers for belief in nodes[name].beliefs.values())
     if not has_suspect_state(scene.view) and all(b.state != MemberState.SUSPECT for b in beliefs):
         del entries[1]
-    if announced_stops(scene.view):
-        entries[-1] = (glyphs.dead, "dead", "dead or stopped")
+    stopped = announced_stops(scene.view)
+    if stopped and stopped.issuperset(assess(scene.view, scene.now).down):
+        entries[-1] = (glyphs.dead, "dead", "stopped")
     if any(
         _differs_from_its_side(nodes[name], peer, membership)
         for name in membership.observers

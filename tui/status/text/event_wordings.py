@@ -96,7 +96,8 @@ WORDINGS: Final[dict[str, EventWording]] = {
         mutual="{nodes} marked each other as dead",
     ),
     "stopped": EventWording(
-        "{nodes} learned that {subjects} stopped", briefs=("{subjects} stopped",)
+        "{nodes} learned that {subjects} stopped",
+        briefs=("{subjects} notified peers", "{subjects} stopped"),
     ),
     "removed": EventWording(
         "{nodes} removed {subjects} from the cluster",

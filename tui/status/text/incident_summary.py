@@ -259,6 +259,8 @@ def _open_summary(incident: Incident, now: int, states: NodeStates) -> str:
     label, state = incident_state_label(incident, states), states.get(incident.subject)
     if state is not None and state.is_unreachable and not incident.stage("back").began:
         return f"unreachable for {time_since_failure(incident, now)}"
+    if label == STOPPED:  # The label of the fault precedes this text.
+        return f"down for {time_since_failure(incident, now)}"
     # No stage records when such a state began.
     if label != incident_state_label(incident) or incident.began_earlier:
         return f"{label}, {time_since_failure(incident, now)} after the failure"

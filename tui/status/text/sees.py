@@ -29,7 +29,7 @@ def sees_texts(
     """
     words = tuple(dict.fromkeys((state.label, _ABBREVIATIONS.get(state, state.label))))
     if are_stopped and state is MemberState.DEAD:
-        words = (STOPPED, "off")
+        words = (STOPPED, "down")
     lists = _name_lists(names)
     named = [f"{each} {word}" for word in words for each in lists]
     if state is MemberState.ALIVE:
