@@ -69,9 +69,9 @@ def test_simulator_does_not_advise_a_command() -> None:
     assert not any("`" in text for text in texts)
 
 
-def test_new_cluster_of_wiped_nodes_is_not_said_to_fail_reads() -> None:
+def test_wiped_nodes_are_reported_as_waiting_for_the_absent_nodes() -> None:
     wipes = ("wipe n1", "wipe n2", "wipe n3", "kill n4", "kill n5", 3)
     *_, scene = ScenarioRun(Scenario((*wipes, "start n1", "start n2", "start n3", 5))).scenes()
     report = assess_health(scene.view, scene.now)
-    assert (report.state, report.alarms[0].subcode) == ("DATA AT RISK", "empty-side")
-    assert "too-few-owners" not in {finding.code for finding in report.findings}
+    waiting = {name for each in report.alarms if each.code == "node-waiting" for name in each.nodes}
+    assert (report.state, waiting) == ("UNAVAILABLE", {"n1", "n2", "n3"})
