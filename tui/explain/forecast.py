@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import StageName
-from cluster.config import MS, PROFILES, Config
+from cluster.config import MS, PROFILES, SECOND, Config
 from cluster.store.ring import Ring, build_ring
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
@@ -482,8 +482,14 @@ def _hint_handoff_forecast(scene: Scene, target: NodeId, hint_count: int) -> Tim
         f"once {target} is back",
         f"it receives {hints}",
         user=user,
-        is_early=state is MemberState.ALIVE,
+        is_early=state is MemberState.ALIVE or _has_just_stopped(assessment, target),
     )
+
+
+def _has_just_stopped(assessment: Assessment, name: NodeId) -> bool:
+    """Return whether a node announced its stop within the last second, so its hints are only starting."""
+    stops = (each for each in assessment.open_incidents if each.is_announced)
+    return any(each.subject == name and assessment.now - each.began < SECOND for each in stops)
 
 
 def predicted_ring(scene: Scene, ring: RingTable, leaving: Collection[NodeId]) -> Ring | None:
