@@ -309,10 +309,22 @@ _RATES: Final[dict[FaultProfile, tuple[FaultRate, ...]]] = {
         FaultRate("pause", 10 * SECOND, 100 * MS, 4 * SECOND),
     ),
     **dict.fromkeys(
-        ("calm", "swizzle", "outage", "steps", "voters", "restarts", "copies", *REPORTED_FAILURES),
+        (
+            "calm",
+            "swizzle",
+            "outage",
+            "steps",
+            "voters",
+            "restarts",
+            "copies",
+            "stops",
+            *REPORTED_FAILURES,
+        ),
         (),
     ),
 }
+_STOPS: Final = FaultRate("stop", 4 * SECOND, 100 * MS, 12 * SECOND)
+"""The rate of `stops`. In `_RATES`, it would change the run of every released seed of `hell`."""
 _SWIZZLES: Final[dict[FaultProfile, int]] = {"swizzle": 10 * SECOND, "hell": 25 * SECOND}
 JOINS_MAX: Final = 3
 """Maximum number of nodes that join, which keeps the cluster close to its configured size."""
@@ -353,6 +365,8 @@ def generate_faults(options: SimOptions) -> tuple[TimedFault, ...]:
         episodes += generate_restart_faults(options, streams.stream("faults/restarts"))
     if options.faults == "copies":
         episodes += _stale_copy_faults(options, streams.stream("faults/copies"))
+    if options.faults == "stops":
+        episodes += _faults_at_rate(options, _STOPS, streams.stream("faults/stop"))
     if options.faults in REPORTED_FAILURES:
         episodes += REPORTED_FAILURES[options.faults].draw(options, streams.stream("faults/story"))
     if options.majority:

@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import StageName
-from cluster.config import MS, PROFILES, Config
+from cluster.config import MS, PROFILES, SECOND, Config
 from cluster.store.ring import Ring, build_ring
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
@@ -35,6 +35,7 @@ from tui.status.state.liveness import has_exited
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import partitions_by_node
 from tui.status.state.rates import qualify_total
+from tui.status.state.removal import will_be_removed
 from tui.status.state.sides import links_cut_one_way
 from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
 from tui.status.text.external_systems import reconnect_conditions_and_actions
@@ -361,7 +362,7 @@ def _ring_removal_forecasts(scene: Scene, membership: MemberViews) -> list[Timed
     all nodes of the other side together.
     """
     config, kind = reported_config(scene), architecture_of(scene.view)
-    if config is None or config.profile == "lesson" or kind != "masterless":
+    if config is None or kind != "masterless":
         return []  # The architectures with a master don't rebuild replicas.
     leaving: dict[tuple[NodeId, ...], list[_PendingRemoval]] = {}
     """The departing nodes, by the group whose ring they leave."""
@@ -370,6 +371,8 @@ def _ring_removal_forecasts(scene: Scene, membership: MemberViews) -> list[Timed
         dead = {n: b.since for n, b in beliefs.items() if b.state is MemberState.DEAD}
         if not dead or (name in membership.suspicions and not membership.network_groups):
             continue  # A node that is running and reachable will refute its death.
+        if not will_be_removed(scene.view, name):
+            continue
         if not any(_has_on_ring(scene.view.nodes[observer], name) for observer in dead):
             continue
         remover = next((n for n in dead if _sees_majority(scene, membership, n)), None)
@@ -479,8 +482,14 @@ def _hint_handoff_forecast(scene: Scene, target: NodeId, hint_count: int) -> Tim
         f"once {target} is back",
         f"it receives {hints}",
         user=user,
-        is_early=state is MemberState.ALIVE,
+        is_early=state is MemberState.ALIVE or _has_just_stopped(assessment, target),
     )
+
+
+def _has_just_stopped(assessment: Assessment, name: NodeId) -> bool:
+    """Return whether a node announced its stop within the last second, so its hints are only starting."""
+    stops = (each for each in assessment.open_incidents if each.is_announced)
+    return any(each.subject == name and assessment.now - each.began < SECOND for each in stops)
 
 
 def predicted_ring(scene: Scene, ring: RingTable, leaving: Collection[NodeId]) -> Ring | None:
