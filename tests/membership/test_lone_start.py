@@ -32,7 +32,8 @@ def test_node_is_alone_only_without_other_seeds(seeds, has_host_name, is_alone, 
         assert counts_a_write(node)
     node.restart(seeds=seeds, joins=has_host_name)
     node.disconnect(B, refused=True)
-    assert counts_a_write(node) == is_alone
+    assert node.members.is_waiting == (not is_alone and not has_data)
+    assert (not node.members.is_waiting and counts_a_write(node)) == is_alone
     assert node.members.is_joining == bool(node.core.transfers.receiving) != is_alone
 
 
@@ -48,8 +49,7 @@ def test_directory_that_has_listed_another_member_needs_an_admission(is_corrupt)
 
 
 def test_single_master_with_other_founders_needs_an_admission():
-    """Its ring never changes, so its directory lists no members."""
-    node = ScriptedNode(members=(A, B), architecture={"kind": "single", "founders": (A, B)})
+    node = ScriptedNode(members=(A,), architecture={"kind": "single", "founders": (A, B)})
     node.restart()
     assert not counts_a_write(node)
 

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.api.routes_monitoring import not_ready_reason
-from cluster.config import SECOND, ArchitectureConfig
+from cluster.config import ArchitectureConfig
 from cluster.effects import PutMeta
 from cluster.facts import CopiesDropped, RoomStarted, TermBegan
 from cluster.inputs import SnapshotQuery
@@ -222,18 +222,6 @@ def test_changed_node_serves_only_while_every_right_node_is_dead() -> None:
     assert is_written(world, "n3")
     restart(world, "n1", None)
     assert_kept_out(world, "n3", seconds=0.2)
-
-
-@pytest.mark.parametrize("is_silent", [False, True])
-def test_node_whose_seeds_are_down_serves_its_first_request(is_silent) -> None:
-    world = World(config=MASTERLESS)
-    if is_silent:
-        world.partition(("n1",), ("n2", "n3"))
-    for limit_s in (2.1 if is_silent else 0.1, 0.1):
-        start(world, None, "n1")
-        began = world.now
-        assert is_written(world, "n1")
-        assert world.now - began < limit_s * SECOND
 
 
 @pytest.mark.parametrize("kind", ARCHITECTURES)

@@ -20,6 +20,7 @@ from cluster.inputs import JoinCommand, LeaveCommand, LinkClosed, RequestId, Req
 from cluster.messages import Ack, Gossip, Ping, PingReq, PushPull
 from cluster.values.members import Address, MemberState, NodeId
 from tests.membership.lone_node import EPOCH, Lone, claim, facts, packet, sends
+from tests.old_leave import never_refuse_to_leave
 from tests.world import START, World
 
 ALIVE, SUSPECT, DEAD = MemberState.ALIVE, MemberState.SUSPECT, MemberState.DEAD
@@ -315,6 +316,7 @@ def test_a_partition_of_any_length_heals() -> None:
 
 def test_leaving_node_answers_each_leave_request_once() -> None:
     one = Lone("n2")
+    never_refuse_to_leave(one.node)
     one.node.handle(RequestReceived(RequestId(9), LeaveCommand()), one.now)
     one.node.handle(RequestReceived(RequestId(10), LeaveCommand()), one.now)
     effects = one.fire("left")

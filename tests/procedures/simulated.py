@@ -134,7 +134,9 @@ class SimulatedDeployment(Deployment):
 
     def stop(self, *hosts: str) -> None:
         for host in hosts:
-            self.world.kill(host)
+            self.world.stop(host)
+        for host in hosts:
+            self.wait_for_exit(host)
 
     def kill(self, *hosts: str) -> None:
         for host in hosts:

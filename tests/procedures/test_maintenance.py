@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.client.errors import RequestError
 from cluster.config import PROFILES, SECOND
 from tests.procedures.cases import (
     FAILOVER,
@@ -27,7 +28,8 @@ def await_push_pulls(nodes: Deployment) -> None:
 @runs_on(*THREE_NODES, *ONE_NODE)
 def test_stop_a_node_in_each_way(nodes: Deployment) -> None:
     last = nodes.names[-1]
-    for stop in (nodes.leave, nodes.stop, nodes.kill):
+    leaves = [nodes.leave] if len(nodes.names) > 1 else []
+    for stop in (*leaves, nodes.stop, nodes.kill):
         stop(last)
         if nodes.running():
             nodes.write()
@@ -38,10 +40,13 @@ def test_stop_a_node_in_each_way(nodes: Deployment) -> None:
 
 
 @runs_on(*THREE_NODES)
-def test_all_nodes_leave_and_start_again(nodes: Deployment) -> None:
-    for name in nodes.names:
-        nodes.leave(name)
-    nodes.start(*nodes.names)
+def test_leave_that_would_end_the_service_is_refused(nodes: Deployment) -> None:
+    with pytest.raises(RequestError, match="too few members"):  # noqa: PT012
+        for name in reversed(nodes.names):
+            nodes.leave(name)
+    nodes.until(lambda: nodes.status("n1", "--wait", "20") == 0)
+    nodes.check("n1")
+    nodes.start(*(name for name in nodes.names if not nodes.is_running(name)))
     nodes.wait("n3")
     nodes.check()
 
@@ -49,7 +54,8 @@ def test_all_nodes_leave_and_start_again(nodes: Deployment) -> None:
 @runs_on(*FIXED_MASTER)
 def test_stop_each_node_under_a_fixed_master(nodes: Deployment) -> None:
     for name in nodes.names:
-        for stop in (nodes.leave, nodes.stop, nodes.kill):
+        leaves = [nodes.leave] if name != "n1" else []
+        for stop in (*leaves, nodes.stop, nodes.kill):
             stop(name)
             nodes.start(name)
             nodes.wait(name)
@@ -59,10 +65,10 @@ def test_stop_each_node_under_a_fixed_master(nodes: Deployment) -> None:
 
 @pytest.mark.parametrize("order", ["n1 n2 n3", "n2 n1 n3", "n3 n2 n1"])
 @runs_on(*FIXED_MASTER)
-def test_all_nodes_leave_under_a_fixed_master(nodes: Deployment, order: str) -> None:
-    """The order matters, because the master n1 assigns the partitions of a worker that leaves."""
+def test_all_nodes_stop_under_a_fixed_master(nodes: Deployment, order: str) -> None:
+    """The order matters, because the master n1 reassigns the partitions of a dead worker."""
     for name in order.split():
-        nodes.leave(name)
+        nodes.stop(name)
     nodes.start(*nodes.names)
     nodes.wait("n3")
     nodes.check()
@@ -317,7 +323,7 @@ def test_accept_the_loss_of_a_replaced_disk(nodes: Deployment) -> None:
     assert nodes.wait_for_exit("n2") == "newer-disk"
 
 
-@runs_on(ONE_REPLICA._replace(profile="demo"))
+@runs_on(ONE_REPLICA._replace(profile="demo"), variants=[("demo", 8), ("demo", 64)])
 def test_node_returns_after_the_loss_of_its_partitions_was_accepted(nodes: Deployment) -> None:
     nodes.kill("n2")
     nodes.sleep(PROFILES[nodes.setup.profile].membership.evict_after_us / SECOND)

@@ -16,11 +16,14 @@ from tests.search.status import is_other_cluster_reported
 def two_clusters() -> SimulatedDeployment:
     """Return four nodes that list each other, but first ran as two pairs."""
     hosts = SimulatedDeployment(Setup(size=4, partitions=8))
+    all_seeds = hosts.seeds
     for pair in (("n1", "n2"), ("n3", "n4")):
+        hosts.seeds = [f"{name}:7400" for name in pair]
         hosts.start(*pair)
         hosts.sleep(10)
         hosts.write()
         hosts.kill(*pair)
+    hosts.seeds = all_seeds
     hosts.start(*hosts.names)
     hosts.sleep(20)
     return hosts

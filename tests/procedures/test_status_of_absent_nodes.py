@@ -8,6 +8,7 @@ import pytest
 
 from cluster.config import LAN
 from cluster.values.members import NodeId
+from tests.old_leave import never_refuse_to_leave
 from tests.procedures.deployment import Setup
 from tests.procedures.simulated import SimulatedDeployment, commands_in, run_with_json
 from tests.tui.status.diagnoses import figures, shown
@@ -76,6 +77,7 @@ def test_wait_does_not_take_an_absent_founder_for_one_without_a_vote() -> None:
 @pytest.mark.parametrize("architecture", ["primary", "single"])
 def test_fixed_master_that_has_left_is_named_once_and_must_start(architecture: str) -> None:
     nodes = serving(architecture)
+    never_refuse_to_leave(nodes.world.node("n1"))
     nodes.leave("n1")
     nodes.sleep(3)
     view, now = view_of(nodes)

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts import DrainEnded, DrainProgressed
-from cluster.inputs import DrainCommand, LeaveCommand
+from cluster.inputs import DrainCommand, LeaveCommand, StopCommand
 from cluster.messages import (
     DrainAnswer,
     DrainAsk,
@@ -19,7 +19,21 @@ from cluster.messages import (
 )
 from cluster.values.members import NodeId
 from cluster.values.versions import EMPTY
-from tests.scripted import ALIVE, DEAD, KEY, LEFT, OLD, REMOVED, STRANGER, A, B, C, D, ScriptedNode
+from tests.scripted import (
+    ALIVE,
+    DEAD,
+    KEY,
+    LEFT,
+    MEMBERS,
+    OLD,
+    REMOVED,
+    STRANGER,
+    A,
+    B,
+    C,
+    D,
+    ScriptedNode,
+)
 
 
 def draining(command=None, members=(A, B, C, D), *, has_data: bool = False) -> ScriptedNode:
@@ -78,7 +92,7 @@ def test_owners_are_polled_only_after_the_ring_excludes_this_node():
 
 @pytest.mark.parametrize(("dead", "outcome"), [((B,), ["drained"]), ((B, C), [])])
 def test_drain_needs_a_write_quorum_of_live_owners(dead, outcome):
-    node = draining()
+    node = draining(members=MEMBERS)
     for name in dead:
         node.mark(name, DEAD)
     assert answer_poll(node) == outcome
@@ -143,37 +157,9 @@ def test_data_is_fetched_again_only_if_its_recipient_leaves_the_ring(removed, as
     assert any(ask.must_fetch for ask in node.messages(DrainAsk)) == assigned
 
 
-def test_time_limit_starts_with_the_first_order_to_leave():
-    node = draining()
-    node.now += node.config.data.drain_max_us
-    node.fire("drain")
-    node.ask(LeaveCommand())
-    deadline = node.now + node.config.data.drain_max_us
-    node.fire("drain")
-    node.ask(LeaveCommand())
-    assert node.facts(DrainEnded) == []
-    node.now = deadline
-    node.fire("drain")
-    assert node.facts(DrainEnded)[0].outcome == "timeout"
-    assert not node.disk.meta("left")
-
-
-@pytest.mark.parametrize(
-    ("command", "ends"), [(LeaveCommand(), ["alone"]), (DrainCommand(True), [])]
-)
-def test_last_node_leaves_after_a_short_delay_but_a_drain_keeps_waiting(command, ends):
-    node = draining(command, members=(A,))
-    assert node.facts(DrainEnded) == []
-    node.now += node.config.membership.leave_linger_us
-    assert answer_poll(node) == ends
-
-
-@pytest.mark.parametrize(
-    ("members", "full", "discarded"),
-    [((A, B, C), False, True), ((A, B), False, False), ((A, B, C), True, False)],
-)
-def test_data_is_given_up_only_with_a_write_quorum_and_a_durable_mark(members, full, discarded):
-    node = draining(LeaveCommand(), members)
+@pytest.mark.parametrize(("full", "discarded"), [(False, True), (True, False)])
+def test_data_is_given_up_only_with_a_durable_mark(full, discarded):
+    node = draining(LeaveCommand(), (A, B, C))
     node.disk.full = full
     answer_poll(node)
     own = node.members.own_claim
@@ -209,33 +195,26 @@ def test_restart_claims_no_partition_that_was_discarded_after_a_rejected_commit(
     assert not node.core.transfers.source.complete
 
 
-def test_second_stop_does_not_change_an_announced_leave():
+@pytest.mark.parametrize("command", [LeaveCommand(), DrainCommand(False), StopCommand()])
+def test_no_command_changes_a_leave_whose_drain_is_complete(command):
     node = draining(LeaveCommand())
     with node.slow_disk():
         assert answer_poll(node) == ["drained"]
-        node.ask(LeaveCommand())  # This restarts the drain, while its mark is being stored.
+        node.ask(command)  # The mark is still being stored.
     announced = node.members.own_claim
     assert announced.has_left_drained
-
-    # The second drain ends without a peer that could take over.
-    for peer in (B, C, D):
-        node.mark(peer, DEAD)
-    node.fire("drain")
-    node.now += node.config.membership.leave_linger_us
-    node.fire("drain")
+    node.ask(command)
     assert node.members.own_claim == announced
     node.fire("left")
-    assert node.replies == [None, None]
+    assert (node.replies, node.halts) == ([None] * 3, ["left"])
 
 
-@pytest.mark.parametrize(
-    ("command", "ends"), [(DrainCommand(True), ["undone"]), (LeaveCommand(), ["drained"])]
-)
-def test_drain_can_be_undone_once_but_a_leave_cannot(command, ends):
+@pytest.mark.parametrize("command", [DrainCommand(True), LeaveCommand()])
+def test_unfinished_drain_or_leave_can_be_undone_once(command):
     node = draining(command)
     node.ask(DrainCommand(False))
     node.ask(DrainCommand(False))
-    assert answer_poll(node) == ends
+    assert answer_poll(node) == ["undone"]
     assert ("drain",) not in node.timers
 
 

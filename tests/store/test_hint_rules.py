@@ -143,9 +143,9 @@ def test_new_hint_does_not_postpone_the_delivery():
 
 def test_draining_node_passes_a_hint_to_the_first_other_live_node():
     node = holder()
+    node.ask(DrainCommand(True))
     for owner in (A, B, C):
         node.mark(owner, DEAD)
-    node.ask(DrainCommand(True))
     node.fire("hints", A)
     write = node.expect(ReplicaWrite, E)
     node.receive(E, ReplicaWritten(write.number))

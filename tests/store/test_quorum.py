@@ -281,6 +281,7 @@ def test_a_new_owner_is_readable_only_after_merging_from_two_holders(world: Worl
 def test_blocked_transfer_reports_what_it_waits_for() -> None:
     world = World(3)
     world.until(world.agreed, 5, "a ring")
+    world.call("n1", PutRequest(b"key", b"value", w=3))  # Otherwise, n4 waits for all members.
     world.kill("n2")
     world.kill("n3")
     world.until(lambda: world.all_see("n3", MemberState.DEAD), 5)
@@ -324,6 +325,8 @@ def test_blocked_transfer_sends_few_requests(world: World) -> None:
 def test_retries_of_a_rejected_page_are_rate_limited() -> None:
     world = World(4)
     world.until(world.agreed, 5, "a ring")
+    for number in range(8):  # Without any data, n5 would wait for all members.
+        world.call("n1", PutRequest(b"key%d" % number, b"value"))
     world.kill("n2")
     world.start("n5", ("n1",))
     world.run(3)

@@ -405,7 +405,9 @@ def test_misplaced_copy_is_only_pushed_and_the_owner_must_store_it(error, confir
 
 
 def test_misplaced_partitions_take_turns_in_consecutive_rounds():
-    node = ScriptedNode(B, (A, B), ring={"partitions": 3}, repair={"strays_per_round": 1})
+    node = ScriptedNode(
+        B, (A, B), ring={"partitions": 3}, repair={"strays_per_round": 1}, data={"write_quorum": 1}
+    )
     for partition in range(3):
         node.receive(A, ReplicaWrite(0, partition, KEY, OLD))
     node.ask(DrainCommand(True))

@@ -18,10 +18,18 @@ from cluster.facts import (
     TransferWaited,
 )
 from cluster.inputs import TimerFired, TransferCommand
-from cluster.messages import Compound, DrainAnswer, DrainAsk, Fetch, FetchPage, ReplicaWrite
+from cluster.messages import (
+    Compound,
+    DrainAnswer,
+    DrainAsk,
+    Fetch,
+    FetchPage,
+    PushPull,
+    ReplicaWrite,
+)
 from cluster.values.members import NodeId
 from cluster.values.snapshot import TransferRow
-from tests.membership.lone_node import EPOCH
+from tests.membership.lone_node import EPOCH, claim
 from tests.scripted import (
     ALIVE,
     DEAD,
@@ -408,7 +416,7 @@ def test_joining_node_finishes_no_transfer_before_it_has_found_a_member():
     node.restart(joins=True)
     node.handle(TimerFired(("ring",), node.now))
     assert (node.core.transfers.receiving, node.core.transfers.filled_ring()) == ({0}, "")
-    node.mark(B, ALIVE)
+    node.receive(B, PushPull((claim(B),), answer=True))
     node.update_ring()
     send_page(node, B)
     assert node.core.transfers.filled_ring() == node.core.placement.ring.digest

@@ -92,6 +92,7 @@ def form_cluster(size: int) -> World:
 
 def test_wording_of_a_waiting_transfer() -> None:
     world = form_cluster(3)
+    world.call("n1", PutRequest(b"key", b"value", w=3))  # Otherwise, n4 waits for all members.
     world.kill("n2")
     world.kill("n3")
     world.until(lambda: world.all_see("n3", MemberState.DEAD), 5)

@@ -180,7 +180,6 @@ def draw_config(options: SimOptions, rng: Random) -> Config:
         # Two nodes at their limit can reject each other's hints until those expire.
         hint_window_us=rng.choice((600 if options.hints_max > 1 else 10, 10, 1)) * SECOND,
         operation_timeout_us=SECOND,
-        drain_max_us=2 * SECOND,
     )
     reap = replace(
         config.reap,
