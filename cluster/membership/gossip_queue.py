@@ -41,11 +41,15 @@ class GossipQueue:
 
     def add(self, claim: Claim) -> None:
         """Queue a membership update for gossip, replacing any queued update about the same member."""
-        send_count = self._send_counts.get(claim.name)
-        if send_count is not None:
-            del self._by_send_count[send_count][claim.name]
+        self.discard(claim.name)
         self._send_counts[claim.name] = 0
         self._by_send_count[0][claim.name] = claim
+
+    def discard(self, name: NodeId) -> None:
+        """Remove the queued update about a member, if there is one."""
+        send_count = self._send_counts.pop(name, None)
+        if send_count is not None:
+            del self._by_send_count[send_count][name]
 
     def take_updates(self, free_bytes: int, cluster_size: int) -> tuple[Claim, ...]:
         """Return queued membership updates that fit in `free_bytes` bytes, and count them as sent.
