@@ -47,6 +47,13 @@ class ReadResult(KeyResult):
         return self.response.header(TYPE_HEADER) or None
 
     @property
+    def out_of_reach(self) -> tuple[str, ...]:
+        """If the key wasn't found, the unreachable nodes that might have it. Empty if they are too
+        few to have accepted a write.
+        """
+        return tuple(parse_json(self.response.header(PROOF_HEADER)).get("out_of_reach", ()))
+
+    @property
     def values(self) -> tuple[bytes, ...]:
         """All values of the key. There are none if the key is absent, and several after concurrent
         writes.
@@ -89,14 +96,17 @@ class ReadResult(KeyResult):
         return self.response.status != 404
 
     def __repr__(self) -> str:
-        return f"ReadResult(key={self.key!r}, values={self.values!r})"
+        fields = f"key={self.key!r}, values={self.values!r}"
+        if not self and self.out_of_reach:
+            fields += f", out_of_reach={self.out_of_reach!r}"
+        return f"ReadResult({fields})"
 
 
 class WriteResult(KeyResult):
     """The acknowledgement of a write that is stored on a quorum of replicas."""
 
     missed_read_quorum: bool = False
-    """Whether the read before a put or a delete had no quorum. A value that it missed might survive."""
+    """Whether the read before a put or a delete failed. A value that it missed might survive."""
 
     @property
     def siblings(self) -> int:

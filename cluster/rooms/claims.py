@@ -52,6 +52,7 @@ from cluster.rooms.quiz import BEHAVIOURS, unknown_room_kind_message
 from cluster.rooms.runner import UNKNOWN_OUTCOME, RoomRunner
 from cluster.rooms.user_rooms import UserRooms, refusal_for_failed_job
 from cluster.store.operations import ClientResponse
+from cluster.store.reads import NOT_KNOWN
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.receipts import Receipts, merge_receipts, trim_receipts
 from cluster.values.room_jobs import JobResult
@@ -224,6 +225,9 @@ class RoomAcquirer:
     ) -> None:
         if self._is_attempt_superseded(claim, attempt):
             return
+        if isinstance(response, Refusal) and response.error == NOT_KNOWN:
+            # A master treats a relayed read as a client's. Only a missing room needs that proof.
+            response = ReadResponse(EMPTY, replicas=(), primaries=0)
         if not isinstance(response, ReadResponse):
             self._retry_with_backoff(claim, _failure_detail(response))
             self._resume_unverified_room(claim)
@@ -287,10 +291,10 @@ class RoomAcquirer:
 
     def _reject_as_not_known(self, claim: RoomAcquisition) -> None:
         reason = (
-            f"not applied: cannot determine whether {claim.name} is open, because too few "
-            "owners of its record responded"
+            f"not applied: cannot determine whether {claim.name} is open, because the nodes that "
+            "might have its record are unavailable"
         )
-        self.abandon_acquisition(claim, Refusal(503, "not known", reason))
+        self.abandon_acquisition(claim, Refusal(503, NOT_KNOWN, reason))
 
     def _resume_unverified_room(self, claim: RoomAcquisition) -> None:
         """Resume a room without checkpoints whose record is unreadable, because it needs no quorum."""

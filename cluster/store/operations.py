@@ -132,9 +132,9 @@ class Operation(Struct):
     executing_since: int = 0
     """The time at which the replicas were first contacted, in microseconds."""
     awaited_read: int = 0
-    """The number of the read that this update is waiting for, or 0."""
+    """The number of the read that this write is waiting for, or 0."""
     on_result: Callable[[ClientResponse], None] | None = None
-    """The callback that receives the result of a read that precedes an update."""
+    """The callback that receives the result of a read that precedes a write."""
     all_owners: bool = False
     """Whether this read waits for every responsive owner, even after it has a quorum."""
     earlier_context: Context | None = None
@@ -307,7 +307,7 @@ class OpenOperations:
     def begin_internal_read(
         self, op: Operation, on_result: Callable[[ClientResponse], None]
     ) -> Operation:
-        """Create the internal read that runs before a CRDT update. The read isn't counted as a
+        """Create the internal read that runs before a write. The read isn't counted as a
         client operation.
         """
         read = self.fork_background_operation(op)

@@ -63,7 +63,7 @@ ERRORS: dict[str, tuple[int, str]] = {
     "nonsense": (502, "Another node sent a response of an unexpected type."),
     "not allowed": (403, "The scope of the access token doesn't permit this request."),
     "not forgotten": (409, "The node can't be forgotten, for example because it is still running."),
-    "not known": (503, "Too few replicas responded to determine whether the room exists."),
+    "not known": (503, "The key or the room might exist on unreachable nodes or in a lost partition. A write was not applied."),
     "not started": (503, "The node couldn't start the room."),
     "not stored": (503, "The command has taken effect, but the node couldn't write it to its disk, so a restart might undo it. `may_still_land` is true."),
     "not the master": (503, "The request was forwarded to a node that is not the master."),

@@ -55,7 +55,7 @@ operations:
         schema: Siblings
         headers: [X-Masterless-Context, X-Masterless-Proof, ETag]
       304: {text: "The key matches `If-None-Match`, so the response has no body.", headers: [ETag]}
-    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, absent, changed, no quorum, no master, rejoining, wrong options, no answer]
+    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, absent, changed, no quorum, not known, no master, rejoining, wrong options, no answer]
   PUT /kv/KEY:
     id: writeKey
     summary: Write a key.
@@ -78,7 +78,7 @@ operations:
     parameters: [key, w, pw, X-Masterless-Context, If-Match, If-None-Match, X-Masterless-Write-Id, X-Masterless-Repeat]
     responses:
       200: {<<: *written, text: "A quorum of replicas has stored the deletion. If `siblings` is not 0, the key still has a value."}
-    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, changed, no conditions, no quorum, quorum not reached, no master, leaving, rejoining, wrong options, unknown]
+    errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, changed, no conditions, no quorum, not known, quorum not reached, no master, leaving, rejoining, wrong options, unknown]
   POST /kv/KEY:
     id: updateKey
     summary: Update a CRDT value.
@@ -88,7 +88,7 @@ operations:
       text: 'The request body is a JSON object that describes the update, such as `{"add": 5}` for a counter.'
       schema: Update
     responses: *write_responses
-    errors: [bad key, empty key, key too long, bad number, bad type, bad update, quorum fixed, quorum too large, reserved key, does not fit, changed, no conditions, quorum not reached, no quorum, no master, leaving, rejoining, wrong options, unknown]
+    errors: [bad key, empty key, key too long, bad number, bad type, bad update, quorum fixed, quorum too large, reserved key, does not fit, changed, no conditions, quorum not reached, no quorum, not known, no master, leaving, rejoining, wrong options, unknown]
   GET /keys:
     id: readKeyPage
     summary: Get one page of this node's own records.

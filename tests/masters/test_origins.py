@@ -5,6 +5,7 @@ from __future__ import annotations
 from cluster.facts import Fact
 from cluster.inputs import AcceptLossCommand, SnapshotQuery
 from cluster.masters import origins
+from cluster.messages import DeleteRequest, GetRequest
 from tests.masters.small_cluster import FOUNDERS, Mastered
 from tui.fold.fold import fold
 from tui.status.health.findings import assess_health
@@ -86,6 +87,11 @@ def test_recorded_loss_ends_when_the_master_has_merged_the_earlier_data() -> Non
     restart(cluster, "n1")
     assert cluster.until(lambda: cluster.masters() == ["n1"])
     assert cluster.node("n1").transfers.losses.status_rows()
+    responses = []
+    for request in (GetRequest(b"old"), DeleteRequest(b"old")):
+        cluster.world.ask("n1", request, responses.append)
+    cluster.wait(0.1)
+    assert [response.error for response in responses] == ["not known", "not known"]
     assert (cluster.put("n1", "both", "new"), cluster.put("n1", "new", "new")) == ("ok", "ok")
     for name in FOLLOWERS:
         cluster.start(name)

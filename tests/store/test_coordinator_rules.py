@@ -94,9 +94,9 @@ def test_local_read_contacts_no_other_replica(name, primaries):
 def test_one_timer_serves_each_operation_at_its_own_deadlines():
     node = ScriptedNode()
     started, events = node.now, []
-    node.ask(DeleteRequest(KEY))
+    node.ask(DeleteRequest(KEY, OLD.context))
     node.now += MS
-    node.ask(DeleteRequest(KEY2))
+    node.ask(DeleteRequest(KEY2, OLD.context))
     for _ in range(4):
         node.fire("ops")
         events.append(((node.now - started) // MS, len(node.replies)))

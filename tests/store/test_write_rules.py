@@ -292,7 +292,7 @@ def test_repeat_gets_no_new_version_and_reports_the_context_of_its_first_attempt
         (UpdateRequest(KEY, SetAdd(("new",))), 0, "ok"),
         (UpdateRequest(KEY, SetAdd((0,))), SECOND, "ok"),
         (UpdateRequest(KEY2, SetAdd(("new",))), SECOND, "ok"),
-        (DeleteRequest(KEY), SECOND, "ok"),
+        (DeleteRequest(KEY, OLD.context), SECOND, "ok"),
     ],
 )
 def test_repeated_update_that_might_have_lost_its_receipt_must_not_change_the_value(

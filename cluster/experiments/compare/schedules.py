@@ -17,7 +17,9 @@ Writers of a hot key take turns if `Load.turns` is true.
 
 Clients avoid nodes that refuse connections, and temporarily avoid a node after a timeout. Each
 operation is attempted once, and a response that arrives after the timeout is ignored. If a read fails,
-its write is never sent, and counts as failed. Otherwise, an outage would reduce the measured load.
+its write is never sent, and counts as failed. Otherwise, an outage would reduce the measured load. If
+the read fails only because the node can't confirm that the key is missing, the client writes without
+a context.
 """
 
 from __future__ import annotations
@@ -347,15 +349,14 @@ class ScheduledClients(KeyClients):
             heappush(self._idle_clients, client)
 
         def write_after_read(read: KeyOperation) -> None:
-            if read.read is None and not planned.reads_only:
+            versions = read.versions_to_replace
+            if versions is None and not planned.reads_only:
                 abandoned = self.history.begin_operation(client, "write", planned.key, read.invoked)
                 self.log.end(abandoned, "failed", self.now)
-            if read.read is None or not writes:
+            if versions is None or not writes:
                 finish_request(read)
                 return
-            op = self.history.begin_operation(
-                client, "write", planned.key, self.now, read=read.read
-            )
+            op = self.history.begin_operation(client, "write", planned.key, self.now, read=versions)
             request = PutRequest(planned.key.encode(), op.value.encode(), "text/plain", op.context)
             self._send_once(node, op, request, finish_request)
 

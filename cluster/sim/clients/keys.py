@@ -26,6 +26,7 @@ from cluster.messages import (
 from cluster.sim.clients.base import Clients, Nodes, RetryableOperation, SeededNodes
 from cluster.sim.options import SimOptions
 from cluster.store.conditions import CHANGED
+from cluster.store.reads import NOT_KNOWN
 from cluster.values.crdt import CounterAdd, SetAdd, SetRemove
 from cluster.values.members import NodeId
 from cluster.values.typed_records import type_and_value
@@ -62,6 +63,15 @@ class KeyOperation(RetryableOperation):
     """The replicas that had persisted the write when it was acknowledged."""
     timeout_us: int | None = None
     """The timeout of each attempt, if it differs from that of the other operations."""
+    found_no_evidence: bool = False
+    """Whether a node found no record of the key, but couldn't confirm that the key doesn't exist."""
+
+    @property
+    def versions_to_replace(self) -> Versions | None:
+        """The versions that a write after this read replaces, or None if the client must not write."""
+        if self.read is None and self.found_no_evidence:
+            return EMPTY
+        return self.read
 
     @property
     def set_elements(self) -> tuple[str, ...]:
@@ -159,6 +169,7 @@ class KeyClients(Clients[KeyOperation]):
                     listener.was_told(op, response)
             case Refusal():
                 op.unrejected_tries -= 1
+                op.found_no_evidence |= response.error == NOT_KNOWN
                 if response.error == CHANGED.error and not op.unrejected_tries:
                     op.condition_failed = True
                     self.log.end(op, "failed", self.now)
@@ -225,12 +236,12 @@ class MixedWorkloadClients(KeyClients):
         self, client_id: int, key: str, rng: Random, prior_read: KeyOperation | None
     ) -> None:
         """Write a key using the causal context from `prior_read`, or without a context if `prior_read` is None.
-        Skip the write if the read failed.
+        Skip the write if the read had no quorum.
         """
-        if self.stopped or (prior_read is not None and prior_read.outcome != "ok"):
+        versions = EMPTY if prior_read is None else prior_read.versions_to_replace
+        if self.stopped or versions is None:
             self._schedule_next(client_id, rng)
             return
-        versions = (prior_read.read if prior_read is not None else None) or EMPTY
         context = versions.context
         deletes = bool(context) and rng.random() < DELETES
         op = self.history.begin_operation(
