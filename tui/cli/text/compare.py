@@ -65,7 +65,7 @@ LEGEND: Final = (
     "register: whether the few contended keys were linearizable"
 )
 _DEPENDENT_WRITES_NOTE: Final = (
-    "Each write follows a read. If that read fails, both count as failed."
+    "Each write follows a read. If that read has no quorum, both count as failed."
 )
 _ONE_RUN_NOTE: Final = "These figures come from one run of each design. They vary with --seed."
 
