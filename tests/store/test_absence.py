@@ -7,6 +7,7 @@ from contextlib import suppress
 import pytest
 
 import masterless
+from cluster.config import DEMO, SECOND
 from cluster.messages import (
     DeleteRequest,
     GetRequest,
@@ -16,10 +17,12 @@ from cluster.messages import (
     ReplicaValue,
     ReplicaWrite,
 )
+from cluster.sim.simulator import World
 from cluster.values.losses import Loss
 from cluster.values.members import NodeId
 from cluster.values.versions import EMPTY
 from tests.membership.lone_node import claim
+from tests.procedures.simulated import commands_in
 from tests.scripted import ALIVE, DEAD, DELETED, KEY, OLD, A, B, C, D, E, ScriptedNode, version
 
 LOSS = Loss(0, (("n7", 1), ("n8", 1), ("n9", 1)), serial=1, needed=1)
@@ -210,3 +213,18 @@ def test_missing_key_names_two_dead_nodes_of_a_large_cluster_soon_after_a_restar
             results.append(simulation.client("n1").get(key))
     assert len(results) >= len(KEYS) - 2
     assert {result.out_of_reach for result in results} == {("n8", "n9")}
+
+
+def test_kv_get_names_the_unreachable_nodes_of_a_404(capsys):
+    world = World(1, DEMO)
+    names = [f"n{number}" for number in range(1, 8)]
+    for name in names:
+        world.start(name, ("n1",))
+    world.run(world.now + 3 * SECOND)
+    for name in ("n6", "n7"):
+        world.kill(name)
+    world.run(world.now + 3 * SECOND)
+    with commands_in(world):
+        exit_status = masterless.main(["kv", "get", "cat", "--at", world.host("n1").http_address])
+    assert exit_status == 1
+    assert "unreachable member: n6 n7" in capsys.readouterr().err
