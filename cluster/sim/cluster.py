@@ -19,9 +19,10 @@ from msgspec import Struct
 from cluster.config import MS, SECOND, DurationUs
 from cluster.effects import Response
 from cluster.inputs import Request
-from cluster.messages import ReadResponse, WriteResponse
+from cluster.messages import ReadResponse, Refusal, WriteResponse
 from cluster.node import Node
 from cluster.sim.simulator import World
+from cluster.store.reads import NOT_KNOWN
 from cluster.store.ring import build_architecture_ring, partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import EMPTY, Versions, contains_or_supersedes, fingerprint
@@ -106,6 +107,13 @@ class SimulatedCluster:
         """Return the expected nodes that are currently running."""
         host = self.world.host
         return [node for name in self.expected if (node := host(name).node) is not None]
+
+    def is_reported_lost(self, key: bytes, response: object) -> bool:
+        """Return whether a response rejects a key as unknown, and its partition has an open loss."""
+        if not isinstance(response, Refusal) or response.error != NOT_KNOWN:
+            return False
+        partition = partition_of(key, self.world.config.ring.partitions)
+        return any(node.transfers.losses.is_lost(partition) for node in self.running_nodes())
 
     # --- convergence checks ---------------------------------------------------------------------
 

@@ -51,7 +51,7 @@ from cluster.sim.simulator import World
 from cluster.sim.workers import WorkerPool, WorkerProcess
 from cluster.values.members import NodeId
 from cluster.values.rooms import room_key
-from cluster.values.versions import Versions
+from cluster.values.versions import EMPTY, Versions
 
 FORMED_WITHIN_US = 20 * SECOND
 """Deadline for the initial nodes to form a cluster, before any fault is injected."""
@@ -291,6 +291,10 @@ class LivenessPhase:
         for name, key in pending:
             world.ask(name, GetRequest(key.encode()), partial(responses.__setitem__, (name, key)))
         world.run_until(lambda: len(responses) == len(pending), self._bounds.answered_within_us)
+        for (name, key), response in responses.items():
+            if self._cluster.is_reported_lost(key.encode(), response):
+                # The invariants decide whether the faults excuse the absence of the key.
+                responses[name, key] = ReadResponse(EMPTY, replicas=(), primaries=0)
         return responses
 
 

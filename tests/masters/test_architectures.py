@@ -207,7 +207,7 @@ def test_worker_death_moves_most_partitions() -> None:
     for number in range(40):
         key = f"k{number}"
         found = cluster.get("n4", key)
-        held_by_n3 = found == ""
+        held_by_n3 = found == "!not known"
         assert held_by_n3 or found == f"v{number}"
     assert lost
     cluster.start("n3")

@@ -208,6 +208,8 @@ def test_merge_of_values_that_cannot_be_joined(
 ) -> None:
     def write_all(side: int, text: str) -> dict[str, object]:
         for key, kinds in keys.items():
+            if kinds[side] == "deletion":  # A master with a recorded loss deletes no missing key.
+                write(cluster, key, "plain", text)
             write(cluster, key, kinds[side], text)
         return {key: content(cluster, "n1", key) for key in keys}
 

@@ -170,7 +170,8 @@ class FailoverHistory(MasterHistory):
         master = self._master(cluster)
         if not self._find_unreadable_keys(cluster):
             return
-        self._check_status("corrupt-records")
+        is_lost = master.node is not None and master.node.transfers.losses.status_rows()
+        self._check_status("replicas-lost" if is_lost else "corrupt-records")
         self.faults.send_acceptance(master.name)
         self.settle(partial(self._find_unreadable_keys, cluster), SECOND)
 

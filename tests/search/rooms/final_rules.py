@@ -102,7 +102,8 @@ class FinalRules:
         if isinstance(response, Refusal) and response.error == "given up":
             self._ask(RoomRequest(room, "open"))
             response, is_running = self._ask(read), True
-        if isinstance(response, Refusal) and response.error == "no such room":
+        is_missing = isinstance(response, Refusal) and response.error == "no such room"
+        if is_missing or self._cluster.is_reported_lost(room_key(room), response):
             self._check_closed_room(room)
             return
         may_await_call = self._clients.latest_errors.get(room) in ("not known", "no such room")
