@@ -36,7 +36,7 @@ PLACES: Final[dict[OfferGroup, Place]] = {
 """The place of each group of offers whose members vary. `controls` has the fixed buttons."""
 _SELECTIONS: Final = ("views", "answers", "nodes", "messages")
 """The groups in which a button selects something."""
-_FIRST_VIEWS: Final = ("view home", "view matrix", "view flow", "view recovery")
+_FIRST_VIEWS: Final = ("view overview", "view members", "view messages", "view recovery")
 """The tabs that a phone shows without scrolling."""
 
 

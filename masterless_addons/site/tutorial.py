@@ -78,7 +78,7 @@ class PageTutorial(PageApp, TutorialApp):
         if name == "cluster":
             self.leave()
         elif name == "dashboard":
-            super().press_button("view flow")
+            super().press_button("view messages")
         elif name == "tutorial":
             self.perform_offer(f"lesson {self.menu.lesson.number}")
         else:
@@ -145,7 +145,9 @@ class PageTutorial(PageApp, TutorialApp):
 
 def _action_groups(state: LessonState, offers: list[Offer]) -> tuple[ButtonGroup, ...]:
     """Place the actions. Those that the step doesn't need are collapsed."""
-    offers = [replace(each, label="Lesson") if each.id == "view home" else each for each in offers]
+    offers = [
+        replace(each, label="Lesson") if each.id == "view overview" else each for each in offers
+    ]
     if state.has_unsolved_challenge:
         needed = needed_kinds(state.step)
         groups = (

@@ -47,7 +47,7 @@ def test_every_command_with_an_address_has_the_option() -> None:
         ("drain", "--undo"),
         ("record", "a.rec"),
         ("transfers", "cancel 3"),
-        ("room", "lobby call {} --a"),
+        ("room", "lobby call {} --i"),
     ],
 )
 def test_option_means_the_same_as_the_argument(command: str, rest: str) -> None:

@@ -45,7 +45,7 @@ class Total:
     def __init__(self) -> None:
         self.total = 0
 
-    def answer(self, more: int) -> int:
+    def handle_command(self, more: int) -> int:
         self.total += more
         return self.total
 

@@ -413,7 +413,7 @@ async def test_two_lessons_are_finished_by_touch_and_remembered(host: Host) -> N
         await tap_and_read(page, "continue")
         await wait_for(page, enabled_button("continue"))
     await tap(page, "dashboard")
-    await wait_for(page, enabled_button("view matrix"))
+    await wait_for(page, enabled_button("view members"))
     await assert_fits_a_phone(page)
     for view in ("members", "messages", "recovery"):
         right = f"{enabled_button(f'view {view}')}.getBoundingClientRect().right"

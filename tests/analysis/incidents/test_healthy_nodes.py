@@ -17,7 +17,7 @@ from cluster.values.fault_actions import FaultAction, toggle_if_repeated
 from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 
-HURTING: tuple[FaultCommand, ...] = ("isolate", "isolate", "partition", "pause", "kill")
+HURTING: tuple[FaultCommand, ...] = ("isolate", "isolate", "split", "pause", "kill")
 MENDING: tuple[FaultCommand, ...] = ("undo", "undo", "heal", "resume", "start")
 
 

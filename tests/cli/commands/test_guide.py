@@ -55,7 +55,7 @@ def test_help_lists_every_page(capsys: pytest.CaptureFixture[str]) -> None:
         ("concepts/rooms", "Text of concepts/rooms."),
         ("applications/rooms", "Text of applications/rooms."),
         ("docs/concepts/rooms.md", "Text of concepts/rooms."),
-        ("rooms", "Text of applications/rooms."),
+        ("rooms", "masterless help applications/rooms"),
         ("index", "Text of README."),
         ("Etcd", "Text of inspect/etcd."),
         ("quorum", "sloppy quorum"),

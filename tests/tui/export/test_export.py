@@ -150,7 +150,7 @@ def test_animation_stops_at_the_end_of_the_recording(
     file = tmp_path / "A.CAST"
     words = ["--at", "4", "--for", "60", "--glyphs", "ascii"]
     assert masterless.main(["replay", str(RECORDING), "--export", str(file), *words]) == 0
-    assert "home, 1.25 s, " in capsys.readouterr().out
+    assert "overview, 1.25 s, " in capsys.readouterr().out
     assert json.loads(file.read_text().splitlines()[-1])[0] == 1.25
     assert "●" not in file.read_text()
     assert "REPLAY" in file.read_text()

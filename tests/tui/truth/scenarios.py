@@ -8,7 +8,7 @@ from typing import Final, NamedTuple, get_args
 from cluster.config import ArchitectureName
 
 ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
-_COMMON_KINDS: Final = ("kill", "kill", "kill", "partition", "partition")
+_COMMON_KINDS: Final = ("kill", "kill", "kill", "split", "split")
 _KINDS: Final = (*_COMMON_KINDS, "isolate", "pause", "wipe", "add", "cut")
 _GAPS_S: Final = (0, 0, 1, 4, 4, 10)
 """Seconds between two faults. After 10 seconds, a dead node has left the ring."""
@@ -18,7 +18,7 @@ _REPAIRS: Final = {
     "pause": "resume {}",
     "cut": "reconnect",
     "isolate": "reconnect",
-    "partition": "reconnect",
+    "split": "reconnect",
 }
 
 Step = str | int
@@ -60,7 +60,7 @@ def draw_scenario(seed: int) -> Scenario:
             steps.append(kind)
             continue
         targets = [subject]
-        if kind == "partition":
+        if kind == "split":
             targets = rng.sample(names, rng.randint(1, nodes // 2))
         elif kind == "cut":
             targets = rng.sample(names, 2)

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, NamedTuple
 from tui.cli.errors import EXIT_FAILURE, exit_on_error
 from tui.cli.options import JSON_HELP
 from tui.cli.output import print_result
-from tui.cli.text.json_text import to_json
 from tui.cli.text.layout import format_table
 
 if TYPE_CHECKING:
@@ -44,9 +43,10 @@ def add_commits_command(commands: Commands) -> None:
 
 
 def commits_command(args: argparse.Namespace) -> ExitStatus:
-    # Other commands would load LMDB for nothing while the parser is built.
+    # Other commands would load LMDB and msgspec for nothing while the parser is built.
     from cluster.runtime.storage.commit_count import read_commit_count
     from cluster.runtime.storage.datadir import StoreError, read_identity
+    from tui.cli.text.json_text import to_json
 
     rows: list[_Directory] = []
     with exit_on_error(EXIT_FAILURE, StoreError):

@@ -153,7 +153,7 @@ async def test_invalid_host_name_prints_one_error_line(cookie_file: str) -> None
 async def test_cookie_file_must_be_a_regular_ascii_file(tmp_path: Path) -> None:
     pipe, other = tmp_path / "pipe", tmp_path / "other"
     os.mkfifo(pipe)
-    other.write_bytes(b"cr\xfcmbs")
+    other.write_bytes("crümbs".encode())
     for file in (pipe, other):
         code, out, wrong = await run("status", f"erlang://{NAME}", "--cookie-file", str(file))
         assert (code, out) == (2, "")
