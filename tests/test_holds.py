@@ -27,6 +27,7 @@ QUICK = replace(
 def world() -> World:
     made = World(5, config=QUICK)
     made.until(made.agreed, 5, "a ring")
+    made.run(1)  # The new nodes finish loading their partitions.
     return made
 
 

@@ -22,7 +22,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.config import MS, SECOND, for_seeded_run
+from cluster.config import MS, SECOND
 from cluster.effects import Response
 from cluster.facts import Fact
 from cluster.messages import GetRequest, ReadResponse
@@ -304,7 +304,7 @@ class Trial:
     def __init__(self, options: SimOptions, bounds: SimConfig = SIM) -> None:
         self.options = options
         self._bounds = bounds
-        self.world = World(options.seed, for_seeded_run(options.config()), options.conditions)
+        self.world = World(options.seed, options.config(), options.conditions)
         self.faults = FaultEpisodeInjector(self.world, generate_faults(options))
         self.cluster = SimulatedCluster(self.world, self.faults.expected)
         self.recent: deque[Fact] = deque(maxlen=bounds.facts_shown)

@@ -479,7 +479,7 @@ class Topics:
         ]
         for position in body.gone:
             self._abandon_evicted(position)
-        if not body.recovered or self._config.forwards_recovered:
+        if not body.recovered:  # The neighbours usually have the messages of a repair.
             self._queue_for_neighbours(new_items, sender)
         if new_items and body.more:
             self._send_digest(sender, is_reply=True)

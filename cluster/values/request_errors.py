@@ -27,7 +27,7 @@ _UNKNOWN: Final = ErrorRule("failure", (), "read the node's log and the response
 
 ERROR_RULES: Final = (
     ErrorRule("normal", ("absent", "no such room", "changed", "elsewhere", "leaving", "rejoining",
-                         "stopped")),
+                         "stopped", "undone")),
     ErrorRule("invalid", ("too many siblings",),
               "have the client read the key, and write with the context of that read"),
     ErrorRule("invalid", ("no token",), "compare the client's token with each node's --token-file"),
@@ -41,6 +41,7 @@ ERROR_RULES: Final = (
               "have the client use the key's stored type, within that type's size limit"),
     ErrorRule("invalid", ("quorum fixed", "quorum too large"),
               "have the client omit r, w, pr and pw"),
+    ErrorRule("invalid", ("too few members",), "start or add a node before this one leaves"),
     ErrorRule("invalid", ("hung up", "too slow"), "check the client's timeout and its network"),
     ErrorRule("invalid", (
         "bad act", "bad address", "bad behaviour", "bad fault", "bad flow", "bad header", "bad keep",

@@ -134,8 +134,8 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `no quorum`, `no master`, `rejoining`, `wrong options`,
-            `no answer`.'
+          description: 'The request failed. Error codes: `no quorum`, `not known`, `no master`, `rejoining`, `wrong
+            options`, `no answer`.'
           content:
             application/json:
               schema:
@@ -418,8 +418,8 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `no quorum`, `quorum not reached`, `no master`, `leaving`,
-            `rejoining`, `wrong options`.'
+          description: 'The request failed. Error codes: `no quorum`, `not known`, `quorum not reached`, `no master`,
+            `leaving`, `rejoining`, `wrong options`.'
           content:
             application/json:
               schema:
@@ -571,8 +571,8 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `quorum not reached`, `no quorum`, `no master`, `leaving`,
-            `rejoining`, `wrong options`.'
+          description: 'The request failed. Error codes: `quorum not reached`, `no quorum`, `not known`, `no master`,
+            `leaving`, `rejoining`, `wrong options`.'
           content:
             application/json:
               schema:
@@ -1309,8 +1309,9 @@ paths:
     post:
       operationId: runCommand
       summary: Change the membership of the cluster, control a partition transfer, or hold timers.
-      description: The demo uses `hold`, which requires `--allow-faults`. A hold affects only this node, and is
-        never stored. It expires after the node has run for 15 seconds, unless the command is repeated.
+      description: '`leave` responds when the node has left, and has no time limit. `undrain` cancels a drain or
+        a leave. The demo uses `hold`, which requires `--allow-faults`. A hold affects only this node, and is never
+        stored. It expires after the node has run for 15 seconds, unless the command is repeated.'
       security:
       - token:
         - admin
@@ -1342,7 +1343,8 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '409':
-          description: 'The request failed. Error codes: `not forgotten`, `nothing to drain`, `no such transfer`.'
+          description: 'The request failed. Error codes: `not forgotten`, `nothing to drain`, `too few members`,
+            `undone`, `no such transfer`.'
           content:
             application/json:
               schema:
@@ -2185,9 +2187,9 @@ x-error-codes:
   key too long: The key is longer than 1,024 bytes.
   wrong options: The cluster hasn't accepted the node's architecture or fixed master. Send the request to another
     node.
-  rejoining: The node has left the cluster, and no member has readmitted it yet. Start the members that the response
-    names, or send the request to a node that is ready.
-  leaving: The node is leaving the cluster. Send the request to another node.
+  rejoining: The node has no data, and is waiting for nodes that might have the cluster's keys. Start the nodes
+    that the response names, or send the request to a node that is ready.
+  leaving: The node is stopping or leaving the cluster. Send the request to another node.
   mailbox full: The room's mailbox is full.
   message too long: The message exceeds the size limit for a room or a topic.
   method not allowed: The path doesn't support this method. The `Allow` header lists the supported methods.
@@ -2209,12 +2211,15 @@ x-error-codes:
   nonsense: Another node sent a response of an unexpected type.
   not allowed: The scope of the access token doesn't permit this request.
   not forgotten: The node can't be forgotten, for example because it is still running.
-  not known: Too few replicas responded to determine whether the room exists.
+  not known: The key or the room might exist on unreachable nodes or in a lost partition. A write was not applied.
   not started: The node couldn't start the room.
   not stored: The command has taken effect, but the node couldn't write it to its disk, so a restart might undo
     it. `may_still_land` is true.
   not the master: The request was forwarded to a node that is not the master.
   not understood: The room doesn't recognize the message.
+  too few members: The node refuses to leave or to drain, because the other running members are too few for a write
+    quorum, or because it is the fixed master.
+  undone: The leave was cancelled, so the node remains a member.
   nothing to drain: The architecture of the cluster doesn't support draining.
   overload: The node has too many connections or pending requests. Retry later.
   quorum fixed: The architecture of the cluster doesn't accept the `r`, `w`, `pr` and `pw` parameters.

@@ -195,6 +195,7 @@ def test_scan_gives_up_if_a_node_keeps_restarting() -> None:
 
 def test_empty_replica_does_not_prove_that_a_key_is_absent() -> None:
     cluster = Simulation(3, seed=1, config=SMALL)
+    cluster.client("n1").put("other", "tea", w=3)  # An empty node waits for a peer with data.
     cluster.split("n3")
     cluster.client("n1").put("cart", "milk")
     cluster.kill("n1")
@@ -203,7 +204,7 @@ def test_empty_replica_does_not_prove_that_a_key_is_absent() -> None:
     cluster.start("n2")
     cluster.run(1)
     listed = cluster.client("n3").keys(partial=True)
-    assert (listed, listed.reason) == ([], "replicas-incomplete")
+    assert (listed, listed.reason) == (["other"], "replicas-incomplete")
 
 
 def test_second_failover_master_is_reported_and_lists_its_own_keys() -> None:

@@ -42,6 +42,8 @@ def leave(world: World, *names: str) -> None:
     for name in names:
         world.ask(name, LeaveCommand())
         world.run(1)
+        if world.hosts[name].running:  # A fixed master refuses to leave.
+            world.kill(name)
 
 
 def await_removal(world: World, *names: str) -> None:

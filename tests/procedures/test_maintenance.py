@@ -45,7 +45,7 @@ def test_leave_that_would_end_the_service_is_refused(nodes: Deployment) -> None:
         for name in reversed(nodes.names):
             nodes.leave(name)
     nodes.until(lambda: nodes.status("n1", "--wait", "20") == 0)
-    nodes.check("n1")
+    nodes.check(*nodes.running())
     nodes.start(*(name for name in nodes.names if not nodes.is_running(name)))
     nodes.wait("n3")
     nodes.check()

@@ -77,7 +77,7 @@ def test_wait_does_not_take_an_absent_founder_for_one_without_a_vote() -> None:
 @pytest.mark.parametrize("architecture", ["primary", "single"])
 def test_fixed_master_that_has_left_is_named_once_and_must_start(architecture: str) -> None:
     nodes = serving(architecture)
-    never_refuse_to_leave(nodes.world.node("n1"))
+    never_refuse_to_leave(nodes.world.host("n1").node)
     nodes.leave("n1")
     nodes.sleep(3)
     view, now = view_of(nodes)

@@ -5,7 +5,7 @@ import pytest
 from cluster.config import LAN, LOCAL, STOP_MAX_US
 from cluster.inputs import DrainCommand, LeaveCommand, StopCommand
 from cluster.membership.departures import reason_to_stay
-from cluster.messages import GetRequest, PushPull, PutRequest, ReplicaWrite, ReplicaWritten
+from cluster.messages import PushPull, PutRequest, ReplicaWrite, ReplicaWritten
 from tests.membership.lone_node import claim
 from tests.scripted import ALIVE, DEAD, KEY, OLD, REMOVED, A, B, C, D, ScriptedNode
 
@@ -134,8 +134,7 @@ def respond(node: ScriptedNode, peer, *, has_data: bool) -> None:
 def test_empty_node_names_the_addresses_that_it_awaits_even_after_a_restart():
     node = empty_node()
     respond(node, B, has_data=False)
-    node.ask(GetRequest(KEY))
-    refusal = node.reply()
+    refusal = node.core.coordinator.admission.refusal()
     assert (refusal.status, [seed in refusal.detail for seed in SEEDS]) == (503, [False, True])
     node.restart(seeds=SEEDS)
     assert node.members.is_waiting

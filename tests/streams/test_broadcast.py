@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-import masterless
 from cluster.config import MS, SECOND, SpreadConfig
 from cluster.facts import MessagesMissed
 from cluster.inputs import PublishCommand, SetBroadcastPeersCommand
@@ -152,9 +151,8 @@ def test_unrecoverable_gap_is_reported_with_its_size() -> None:
     assert missed == [MessagesMissed(NodeId("n1"), 20)]
 
 
-@pytest.mark.parametrize("forwards", [False, True])
-def test_recovered_messages_are_forwarded_only_on_request(forwards: bool) -> None:
-    world = cluster(5, spread=SpreadConfig(forwards_recovered=forwards, page_bytes=500))
+def test_recovered_messages_are_not_forwarded() -> None:
+    world = cluster(5, spread=SpreadConfig(page_bytes=500))
     for number in range(100):
         publish(world, f"n{number % 5 + 1}", "x", topic=f"topic {number}")
     world.run(1)
@@ -164,7 +162,7 @@ def test_recovered_messages_are_forwarded_only_on_request(forwards: bool) -> Non
     world.until(lambda: len(world.node("n4").topics.ledger) == 100, 8.0, "the history")
     world.run(1)
     reached = {to for _, to, packet in world.sent if isinstance(packet.body, BroadcastItems)}
-    assert (reached != {"n4"}) == forwards
+    assert reached == {"n4"}
 
 
 def test_short_history_neither_evicts_nor_skips_messages_of_other_topics() -> None:
@@ -300,14 +298,3 @@ def test_digest_exchange_does_not_resend_in_flight_messages() -> None:
         publish(world, "n1", f"m{i}")
         world.run(0.03)
     assert carried(world) == 20 * 4
-
-
-def test_released_seed_keeps_its_run_when_a_node_recovers_messages() -> None:
-    world = masterless.Simulation(5)._world
-    for number in range(9):
-        world.ask("n1", PublishCommand(f"t{number}", b"x"), lambda _response: None)
-    world.run(world.now + SECOND)
-    world.kill("n4")
-    world.start("n4", ("n1",))
-    world.run(world.now + 5 * SECOND)
-    assert world.state_digest() == "159c3184"  # This is the digest of version 0.13.

@@ -18,7 +18,6 @@ from cluster.config import (
     ArchitectureConfig,
     ArchitectureName,
     Config,
-    for_seeded_run,
 )
 from cluster.effects import Response
 from cluster.facts import Fact
@@ -99,7 +98,7 @@ class Simulation:
         """The nodes' configuration, after it was adjusted to the other arguments."""
         self._behaviours = self._load_rooms(rooms)
         self._interrupt: KeyboardInterrupt | None = None
-        self._world = World(seed, for_seeded_run(config))
+        self._world = World(seed, config)
         self._split_sides: list[tuple[NodeId, ...]] = []
         """The listed side of each active split. An added node is on the other side."""
         self._gate = MessageGate(self._world)

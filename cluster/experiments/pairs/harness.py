@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.config import DEMO, SECOND, Config, ObserveConfig, for_seeded_run
+from cluster.config import DEMO, SECOND, Config, ObserveConfig
 from cluster.experiments.pairs.model import DesignVariant, ExperimentRun
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
 from cluster.inputs import Request
@@ -59,7 +59,7 @@ class ExperimentCluster(SimulatedCluster):
         """Start the nodes and wait until they agree on the hash ring. `watcher` is called with
         every event that the nodes report, including those during startup.
         """
-        super().__init__(World(pair_run.seed, for_seeded_run(config)))
+        super().__init__(World(pair_run.seed, config))
         if watcher is not None:
             self.world.watchers.append(watcher)
         self.way: DesignVariant = variant

@@ -31,7 +31,6 @@ from cluster.config import (
     ObserveConfig,
     ProfileName,
     RingConfig,
-    for_seeded_run,
 )
 from cluster.demo_key.writer import WriterOrder
 from cluster.effects import Response
@@ -128,7 +127,7 @@ class InteractiveSim:
         config = config_for_cluster(
             setup.nodes, kind, setup.profile, setup.replicas, partitions=setup.partitions
         )
-        self.world = World(setup.seed, for_seeded_run(config), options.conditions)
+        self.world = World(setup.seed, config, options.conditions)
         self.faults = FaultEpisodeInjector(self.world, generate_faults(options))
         self.acts = ManualFaults(self.world, self.faults)
         self.stepper = Stepper(self.world)

@@ -114,7 +114,7 @@ def test_every_fault_of_a_node_is_accepted_or_explained(fault: Fault) -> None:
         fault.kind,
         ("n2",),
     )
-    if fault.kind in ("wipe", "drain"):
+    if fault.kind in ("wipe", "drain", "stop"):
         with pytest.raises(CommandError, match=f"`{fault.kind}` is not supported: .* Use "):
             parse_fault_steps(arguments, BeamOptions(Path()))
     else:

@@ -70,8 +70,9 @@ def test_delete_fails_if_its_read_reaches_no_replica(monkeypatch, w: int) -> Non
             client.delete(key, w=w)
         assert raised.value.kind == "unavailable"
 
-        # A delete with a context doesn't read.
-        assert masterless.main([*command, "--context", ""]) == 0
+        assert masterless.main([*command, "--context", ""]) == 1
+
+        # A delete with the context of a read needs no further read.
         assert masterless.main([*command, "--context", contexts[key]]) == 0
 
 

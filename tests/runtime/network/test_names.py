@@ -60,7 +60,7 @@ class NameService:
         return tuple(format_address(found, int(port)) for found in self.hosts.get(host, ()))
 
 
-async def test_changed_name_is_reported_and_an_unresolvable_name_is_not(
+async def test_changed_name_is_reported_and_an_unresolvable_name_keeps_its_addresses(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     service = NameService(monkeypatch, me=("10.0.0.1",), all=("10.0.0.2", "10.0.0.1"))
@@ -72,8 +72,8 @@ async def test_changed_name_is_reported_and_an_unresolvable_name_is_not(
     news: list[DnsChanged] = []
     following = asyncio.create_task(watch_dns_changes(advertised, first, news.append))
     service.hosts = {"me": ("10.0.0.3", "10.0.0.1"), "all": ()}
-    await asyncio.sleep(0.05)
-    assert news == []
+    await soon(lambda: news)
+    assert news.pop() == DnsChanged(first.seeds, first.gossip, first.http_address, ("all:1",))
     service.hosts = {"me": ("10.0.0.3",), "all": ("10.0.0.9",)}
     await soon(lambda: news)
     assert news == [

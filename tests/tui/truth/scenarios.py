@@ -112,6 +112,7 @@ def draw_wipes(seed: int) -> Scenario:
 
 COMMANDS: Final[dict[str, tuple[Step, ...]]] = {
     "kill": ("kill {a}", 5, "start {a}", 4),
+    "stop": ("stop {a}", 5, "start {a}", 4),
     "wipe": ("wipe {a}", 5, "start {a}", 4),
     "pause": ("pause {a}", 5, "resume {a}", 4),
     "add": ("add", 4),

@@ -58,6 +58,7 @@ def test_ring_without_a_missing_owner_is_complete(
     schedule: Schedule, commands: dict, replicas: int
 ) -> None:
     observer = LateObserver(schedule)
+    observer.simulation.client("n1").put("cart", "milk")  # A new node waits for a peer with data.
     for name, command in commands.items():
         observer.world.ask(name, command, lambda _response: None)
     observer.play([15])

@@ -82,7 +82,7 @@ def _absent_master_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
         yield AdviceStep(
             f"If {' or '.join(rivals)} is only paused or cut off, it can return as a second master "
             f"and discard the writes made through {joined(present)}. To keep those writes instead "
-            f"of its own, kill that node without resuming it, and restart it when it can reach {master}.",
+            f"of its own, stop that node with kill -9, and restart it when it can reach {master}.",
             at_risk=present,
         )
     if others := [name for name in absent if name > master]:
