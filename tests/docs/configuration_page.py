@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from cluster.config import DEMO, LAN
+from cluster.config import DEMO, LAN, NEVER_US
 from tests.docs import source
 from tests.docs.markdown import code_list, page, table
 from tui.cli.settings import CHOICES
@@ -165,6 +165,8 @@ def format_value(name: str, value: object) -> str:
     """Format a configuration value in the largest unit that represents it exactly."""
     if not isinstance(value, int) or isinstance(value, bool):
         return f"`{value!r}`"
+    if value == NEVER_US:
+        return "Never"
     units: dict[str, int] = {}
     if name.endswith("_us"):
         units = {"h": 3_600_000_000, "min": 60_000_000, "s": 1_000_000, "ms": 1_000, "µs": 1}
