@@ -38,9 +38,9 @@ class ForwardedRequests:
             reason = f"{self._out.name} is not the master"
             self.refuse(op, "not the master", reason)
             return
-        state = self._members.state(master)
-        if state is None or state > MemberState.SUSPECT:
-            dead_reason = f"the master, {master}, is marked as {state.label}" if state else ""
+        claim = self._members.claims.get(master)
+        if claim is None or claim.state > MemberState.SUSPECT:
+            dead_reason = f"the master, {master}, is marked as {claim.label}" if claim else ""
             self.refuse(op, "no master", dead_reason or "no master is known")
             return
         op.relayed_to = master

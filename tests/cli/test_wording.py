@@ -190,7 +190,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         nodes_without_rooms,
         [
             "n99 is not a member of the cluster (members: n1 n2)",
-            "cannot query n3 because it is marked as dead",
+            "cannot query n3 because it is stopped or marked as dead",
         ],
     ),
     "flow-stalled": (

@@ -94,7 +94,7 @@ def explain_missing_rooms(listing: RoomListJson, node: str) -> str:
     if node in listing.silent:
         return f"{node} did not respond"
     if node in (*listing.unasked, *listing.removed):
-        return f"cannot query {node} because it is marked as dead"
+        return f"cannot query {node} because it is stopped or marked as dead"
     return f"{node} is not a member of the cluster (members: {' '.join(sorted(known, key=_node_sort_key))})"
 
 

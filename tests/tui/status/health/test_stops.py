@@ -9,12 +9,15 @@ from cluster.sim.interactive.commands import Setup as SimSetup
 from cluster.sim.interactive.manual_faults import FaultRefusedError, ManualFaults
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import parse_fault
+from masterless import RequestError, Simulation
 from tests.procedures.deployment import Setup
 from tests.procedures.shutdowns import Shutdown
 from tests.procedures.simulated import SimulatedDeployment, run_with_json
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.explain.forecast import upcoming_events
 from tui.fold.fold import fold
 from tui.scene import Scene
+from tui.screens.registry import paint_screen
 from tui.status.health.findings import assess_health
 from tui.status.health.verdict import verdict
 from tui.status.state.incident_accounts import incident_accounts
@@ -150,6 +153,20 @@ def test_no_verdict_or_event_calls_a_deliberate_restart_a_failure():
     assert not [text for text in texts if any(word in text for word in words)]
     assert all(each.ended and each.is_announced for each in dashboard.view.incidents)
     assert not dashboard.view.casebook.lives.faults
+
+
+@pytest.mark.wording
+def test_overview_does_not_call_a_starting_node_dead():
+    cluster = SimulatedCluster().run("stop n1", 3, "start n1")
+    assert "n1 dead" not in "".join(paint_screen("overview", cluster.scene, 120, 36).lines())
+
+
+@pytest.mark.wording
+def test_refusal_calls_a_stopped_master_stopped():
+    with Simulation(3, architecture="single") as cluster:
+        cluster.stop("n1")
+        with pytest.raises(RequestError, match="n1, is marked as stopped"):
+            cluster.client("n2", retry_for=0).put("cart", "milk")
 
 
 def test_a_refused_leave_is_an_error_and_no_fault():
