@@ -525,6 +525,8 @@ def _failure_noun(incident: IncidentDocument) -> str:
         return "network fault"
     if incident.false_alarm:
         return "unexplained silence" if incident.lacks_witnesses else "false alarm"
+    if incident.fault == "stop":
+        return "lost disk" if incident.returned_empty else "stop"
     if incident.restarted and not incident.fault:
         return "lost disk" if incident.returned_empty else "restart"
     return "unexplained silence" if incident.might_be_split else "node failure"

@@ -116,6 +116,8 @@ def fault_label(incident: Incident) -> str:
         return "wiped"
     if incident.fault == "isolate":
         return "isolated"
+    if incident.fault == "stop" and incident.returned_empty:
+        return "restarted without its data"
     if (fault := FAULTS.get(incident.fault)) is not None:
         return fault.done if incident.sides else _LINK_FAULT_LABELS.get(incident.fault, fault.done)
     if incident.sides:

@@ -90,6 +90,19 @@ def test_an_empty_master_of_single_is_a_loss():
     assert "replicas-lost" in [reason["subcode"] for reason in report["reasons"]]
 
 
+def test_status_reports_failing_reads_while_unseen_members_might_have_a_key():
+    cluster = Shutdown(size=5, profile="local")
+    cluster.shut_down("in-turn", "n4", "n5")
+    cluster.sleep(2)
+    assert not cluster.snapshot_of("n1").unseen_members
+    cluster.shut_down("in-turn")
+    cluster.restart("n1", "n2", "n3")
+    cluster.sleep(20)
+    assert cluster.snapshot_of("n1").unseen_members == ("n4", "n5")
+    assert findings_of(cluster)["client-effect"].subcode == "reads-fail"
+    assert {each.status for each in cluster.try_reads([b"missing"])} == {503}
+
+
 def test_status_names_the_members_that_block_a_leave():
     cluster = Shutdown(size=5, profile="local")
     cluster.shut_down("in-turn", "n3", "n4")

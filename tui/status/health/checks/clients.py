@@ -23,7 +23,7 @@ from tui.status.health.refusals import (
     has_saved_writes,
     measured_failures,
 )
-from tui.status.health.statements import SHORT_NAMES_MAX, info_finding
+from tui.status.health.statements import SHORT_NAMES_MAX, info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment, Side
 from tui.status.state.diagnoses import ABSENT, FAILED_DISK, has_failing_api
 from tui.status.state.request_failures import member_failures
@@ -274,6 +274,11 @@ def _effect_without_outage(
     if (assessment.started_empty or is_new) and not is_impaired and not failures:
         text = _writes_succeed_but(assessment, "reads can miss data", scope)
         return ClientEffect("reads-incomplete", text, shortest="Reads can miss data")
+    unseen = sorted_nodes({name for node in assessment.live_nodes for name in node.unseen_members})
+    if unseen and not is_impaired and not assessment.is_split:
+        problem = f"reads fail for any key that only {joined(unseen, SHORT_NAMES_MAX)} might have"
+        text = _writes_succeed_but(assessment, problem, scope)
+        return ClientEffect("reads-fail", text, "Some reads fail", shortest="Some reads fail")
     if failures and failures.paused and not is_impaired:
         names = joined(failures.paused, SHORT_NAMES_MAX)
         return ClientEffect(
