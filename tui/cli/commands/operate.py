@@ -150,11 +150,12 @@ def plan_command(args: argparse.Namespace) -> ExitStatus:
 
 
 def drain_command(args: argparse.Namespace) -> ExitStatus:
-    warnings = [] if args.undo else _drain_warnings(args.address)
-    send_command(args.address, "POST", "/command", {"command": "undrain" if args.undo else "drain"})
     at = shlex.quote(address_to_type(args.address))
+    undo = f"{args.prog} drain {at} --undo"
+    warnings = [] if args.undo else _drain_warnings(args.address, undo)
+    send_command(args.address, "POST", "/command", {"command": "undrain" if args.undo else "drain"})
     for text in warnings:
-        warn(f"warning: {text} To cancel the drain, run: {args.prog} drain {at} --undo")
+        warn(f"warning: {text}")
     say(
         "Drain cancelled. The node will own partitions again."
         if args.undo
@@ -163,7 +164,7 @@ def drain_command(args: argparse.Namespace) -> ExitStatus:
     return EXIT_OK
 
 
-def _drain_warnings(node_address: str) -> list[str]:
+def _drain_warnings(node_address: str, undo_command: str) -> list[str]:
     """Return the warnings of `plan` for the drain of a node. A drain proceeds even without a plan."""
     from cluster.store.ring import PlanError
     from tui.cli.text.partitions import plan_rebalance, plan_warnings, receiver_warnings
@@ -173,9 +174,13 @@ def _drain_warnings(node_address: str) -> list[str]:
         view, now = cluster_view(node_address)
         warn_about_unread_members(view, now)
         plan = plan_rebalance(view, now, joins=(), drains=(name,))
-        return [*plan_warnings(plan), *receiver_warnings(view, now, plan)]
     except (CommandError, PlanError):
         return []
+    # An undo would wait for the same nodes, and make reads fail in the meantime.
+    if blocked := receiver_warnings(view, now, plan):
+        step = "Repair that node first, even if you want to undo the drain."
+        return [*plan_warnings(plan), *(f"{text} {step}" for text in blocked)]
+    return [f"{text} To cancel the drain, run: {undo_command}" for text in plan_warnings(plan)]
 
 
 def forget_command(args: argparse.Namespace) -> ExitStatus:
