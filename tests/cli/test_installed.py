@@ -22,7 +22,7 @@ from masterless import PACKAGES, parser
 from masterless import __all__ as public_names
 from tests.client.support import examples, refusing_address
 from tests.setup_errors import setting_up
-from tui.cli.errors import EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE
 from tui.engines.registry import ENGINES
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
@@ -186,6 +186,8 @@ def test_every_installed_command_runs(command: str, installed: Path, tmp_path: P
     line = f"{command} {ARGUMENTS.get(command, 'HOST:PORT')}"
     ran = run_installed(installed, line, tmp_path)
     expected = EXIT_UNREACHABLE if "HOST:PORT" in line else EXIT_OK
+    if command == "commits":
+        expected = EXIT_FAILURE  # The directory doesn't exist.
     lacks_its_input = command in ("overlay", "mix", "site")
     assert ran.returncode == (EXIT_USAGE if lacks_its_input else expected), ran.stderr
 
@@ -248,7 +250,7 @@ def does_what_the_readme_says(bin_: Path, empty: Path) -> None:
 
     assert "n5" in masterless("demo", "--plain", "--for", "5")
     assert "named processes" in masterless("help", "rooms")
-    assert "help elixir/mix for the whole page" in masterless("help", "mix-messages")
+    assert "help elixir/mix for the whole page" in masterless("help", "elixir/mix#limits")
     assert "masterless.LocalCluster(5)" in masterless("help", "applications/python")
     done(bin_ / "python", "-c", examples()[0], cwd=empty, env=kept)
     assert "complete" in masterless("completion", "bash")

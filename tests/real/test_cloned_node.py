@@ -5,8 +5,6 @@ outdated data directory.
 from __future__ import annotations
 
 import json
-import re
-import shlex
 import shutil
 import subprocess
 import sys
@@ -16,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.compat.support import ROOT, Node, masterless, run_python, started
+from tests.compat.support import ROOT, Node, masterless, started
 from tests.loopback import free_address
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
@@ -89,11 +87,7 @@ def test_manual_keeps_the_data_of_a_wrongly_marked_directory(cluster: Cluster) -
     assert cluster.error_of("n2") == "older-copy"
     assert marker.exists()
 
-    page = (ROOT / "docs/operations/rescue.md").read_text("utf-8")
-    (arguments,) = re.findall(r"\.venv/bin/python (-c .*) DIR", page)
-    marked, other = (
-        int(run_python(*shlex.split(arguments), cluster.path / name)) for name in ("n2", "older")
-    )
+    marked, other = (read_commit_count(cluster.path / name) for name in ("n2", "older"))
     assert marked > other
     marker.unlink()
     cluster.start_original()

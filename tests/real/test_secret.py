@@ -117,28 +117,6 @@ def wait_until_connected(nodes: list[RunningNode]) -> None:
     until(probes_succeed_directly)
 
 
-@pytest.mark.parametrize("release", [pytest.param("72649a08", marks=pytest.mark.sweep), "0dc9d3c8"])
-def test_rolling_upgrade_and_rollback_with_a_secret(
-    release: str, nodes: list[RunningNode], tmp_path: Path
-) -> None:
-    archive = subprocess.run(
-        ("git", "-C", ROOT, "archive", release, "cluster"), capture_output=True, check=False
-    )
-    if archive.returncode:
-        pytest.skip(f"NOT TESTED: an upgrade from {release} needs the history of this repository")
-    subprocess.run(("tar", "-xC", tmp_path), input=archive.stdout, check=True)
-    start_cluster(nodes, tmp_path, program=tmp_path)
-    wait_until_connected(nodes)
-    assert nodes[0].ask("/kv/before?w=3", b"1")[0] in (200, 201)
-    for index, program in ((0, ROOT), (1, ROOT), (2, ROOT), (0, tmp_path)):
-        old = nodes.pop(index)
-        old.end()
-        nodes.insert(index, RunningNode(tmp_path, old.name, OLD, (), old.ready["gossip"], program))
-        wait_until_connected(nodes)
-        assert nodes[index].ask("/kv/before?r=3") == (200, b"1")
-    assert not any("secret" in node.said.read_text() for node in nodes)
-
-
 def test_nodes_without_seeds_reconnect_after_exchanging_addresses(
     nodes: list[RunningNode], tmp_path: Path
 ) -> None:

@@ -342,6 +342,8 @@ class PeerLinks:
             if faults.active and faults.is_cut(packet.sender, peer.address, "in"):
                 self._events.rejected("cut", packet.sender or peer.address, INCOMING_CUT)
             elif type(packet.body) is Hello:
+                if self._is_from_this_process(packet):
+                    arrived.append(PacketReceived(packet, peer.address, len(data)))
                 peer = self._on_hello(stream, peer, packet.body)
             else:
                 arrived.append(PacketReceived(packet, peer.address, len(data)))
@@ -399,6 +401,10 @@ class PeerLinks:
             stream.reject("foreign", f"{theirs}, but this node belongs to {self._cluster}")
             return
         match packet.body:
+            case Hello() if self._is_from_this_process(packet):
+                # The response tells the dialling side that its address leads to this node.
+                stream.write_expecting_no_reply(self._encode_hello_frame())
+                stream.close()
             case Hello() as hello:
                 self._accept_peer(stream, packet.sender, hello)
                 if len(frames) > 1 and not stream.closed:
@@ -415,6 +421,9 @@ class PeerLinks:
                 reader.frames(stream, frames)
             case _:
                 stream.reject("unknown", "did not identify itself as a node or a client")
+
+    def _is_from_this_process(self, packet: Packet) -> bool:
+        return (packet.sender, packet.epoch) == (self._hello.sender, self._hello.epoch)
 
     def _accept_peer(self, stream: FramedStream, name: NodeId, hello: Hello) -> None:
         peer = None
