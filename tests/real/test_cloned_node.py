@@ -87,7 +87,8 @@ def test_manual_keeps_the_data_of_a_wrongly_marked_directory(cluster: Cluster) -
     assert cluster.error_of("n2") == "older-copy"
     assert marker.exists()
 
-    marked, other = (read_commit_count(cluster.path / name) for name in ("n2", "older"))
+    counts = masterless("commits", "--json", cluster.path / "n2", cluster.path / "older")
+    marked, other = (row["commits"] for row in json.loads(counts)["directories"])
     assert marked > other
     marker.unlink()
     cluster.start_original()
