@@ -96,14 +96,14 @@ def test_broadcast_with_longer_batching_meets_the_gossip_glomers_3e_limits() -> 
 def test_flooding_matches_the_figures_in_the_maelstrom_guide(
     topology: str, latency: int, messages: float, median: int, most: int
 ) -> None:
-    """Calibrate the test runner against Maelstrom's published figures. Membership gossip and
-    anti-entropy digests add a few messages.
+    """Calibrate the test runner against Maelstrom's published figures. Membership gossip, the wait of
+    the empty nodes and anti-entropy digests add a few messages.
     """
     result = figures(0, topology, given=True, latency=latency)
     broadcasts = result.verdicts["set-full"].notes["attempt-count"]
     assert isinstance(broadcasts, int)
     expected = messages * broadcasts / (result.operations / 2)
-    assert 0.97 * expected <= result.messages_per_op < expected + 3
+    assert 0.97 * expected <= result.messages_per_op < expected + 4
     assert abs(result.latency("0.5") - median) < 0.35 * median
     assert abs(result.latency("1") - most) < 0.25 * most
 
