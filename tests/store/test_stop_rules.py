@@ -102,7 +102,7 @@ def test_leave_is_cancelled_if_concurrent_drains_leave_too_few():
     node.ask(LeaveCommand())
     node.mark(B, ALIVE, draining=True)
     node.fire("drain")
-    assert (node.reply().error, node.members.own_claim.on_ring) == ("too few members", True)
+    assert (node.reply().error, node.members.own_claim.on_ring) == ("undone", True)
 
 
 def test_drained_node_stays_drained_if_it_restarts_before_its_peers():

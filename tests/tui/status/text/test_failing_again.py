@@ -152,7 +152,7 @@ def test_dead_node_is_never_reported_as_back_or_omitted(seed: int) -> None:
             view, behind = fold(view, answer.facts), answer.behind
         if at >= then:
             subject = f"n{rng.randint(1, nodes)}"
-            verb = rng.choice(("partition", "heal", "heal", "kill", "start", "isolate", "pause"))
+            verb = rng.choice(("split", "heal", "heal", "kill", "start", "isolate", "pause"))
             if verb == "heal":
                 subject = ""
             # The simulator rejects some of these random faults.
