@@ -116,7 +116,7 @@ def test_picture_that_is_behind_its_cluster_is_labelled(title: str, replays: lis
     [
         (KEPT, "your-choice", "your-answer", "is-replica"),
         (KEPT, "write your-choice B", "write your-choice D", "stores-value"),
-        (QUORUM, "(pause|resume) n3", "", "acked-with"),
+        (QUORUM, r"pause n3.*(\n.*)\nresume n3", r"slow n2 50ms\nslow n3 50ms\1", "acked-with"),
     ],
     ids=["two replicas on the small side", "another value", "no late replica"],
 )
