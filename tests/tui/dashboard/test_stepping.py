@@ -162,7 +162,9 @@ async def test_step_calls_a_read_stale_only_if_the_write_was_acknowledged_before
 
 @pytest.mark.slow
 async def test_read_misses_the_write_of_a_link_whose_only_replica_left_the_ring() -> None:
-    async with opened("replicas=1&do=5+put+n4+cat+b&do=6+kill+n4&at=22") as (app, pilot):
+    # The partition keeps other replicas. If it lost all of them, the read would fail with 503.
+    link = "do=4.5+split+n4&do=5+put+n4+cat+b+w=1&do=8+kill+n4&at=24"
+    async with opened(link) as (app, pilot):
         app.command_line.run_command("get cat")
         await see(pilot, lambda: len(app.keys.operations.finished) == 2)
         assert app.keys.operations.finished[-1].missed.cause == "left-ring"
