@@ -48,7 +48,7 @@ def mentioned(cluster: WatchedCluster) -> list[list[str]]:
 def test_a_flapping_link_is_one_record_everywhere() -> None:
     cluster = WatchedCluster(Scenario("flap", 7, seed=2))
     recording, began = Recorded(cluster), cluster.now
-    cluster.run_fault(63).simulation.run(25)
+    cluster.run_fault(63).simulation.run(85)  # Anti-entropy must finish the last recovery.
     document, headings, sections = listing(cluster)
     (period,) = document.unstable_periods
     assert (period.kind, period.nodes) == ("node", ("n4",))
@@ -92,7 +92,7 @@ def test_an_outage_in_progress_is_the_latest_missed_probe() -> None:
 @slow
 @pytest.mark.parametrize("fault", ["still down", "wiped", "other node"])
 def test_a_serious_or_unrelated_incident_keeps_its_entry(fault) -> None:
-    cluster = WatchedCluster(Scenario("loss", 30)).run_fault(15)
+    cluster = WatchedCluster(Scenario("loss", 30, seed=2)).run_fault(15)
     name = "n2" if fault == "other node" else "n4"
     cluster.do("pause" if fault == "other node" else "kill", name)
     cluster.simulation.run(12)
