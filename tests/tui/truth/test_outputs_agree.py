@@ -23,7 +23,7 @@ pytestmark = pytest.mark.wording
 NETWORK_FAULTS = {
     "loss": Scenario(("lose 40%", 3), partitions=16),
     "outage": Scenario(("kill n2", 1, "isolate n3", 3), nodes=3, partitions=16),
-    "heavy-loss": Scenario(("lose 90%", 12, "lose nothing", 8), partitions=16),
+    "heavy-loss": Scenario(("lose 90%", 12, "lose nothing", 8), seed=2, partitions=16),
     "delay": Scenario(
         (*(f"slow n{n} 2s" for n in (1, 2, 3)), 8, *(f"slow n{n} nothing" for n in (1, 2, 3)), 6),
         nodes=3,
