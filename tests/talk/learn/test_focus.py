@@ -19,7 +19,11 @@ BACKGROUND = re.compile(
     r"quiz/|answer\d|(?:[4-9]|\d\d) hints|\d rooms?\b|per second|\w/s\b|another key"
 )
 """Matches the requests, the counts and the rates of traffic that the reader didn't cause. The
-lessons' own writes leave at most three hints.
+lessons' own writes leave at most three hints, unless `OWN_COUNTS` lists a larger count.
+"""
+OWN_COUNTS = {15: {"4 hints", "5 hints", "6 hints"}}
+"""The matches of `BACKGROUND` that a lesson's own writes can cause, by lesson number. Each of the
+three writes of challenge 15 misses two replicas.
 """
 OTHER_TERMS = re.compile(r"(?i)hash mod|◐ stale|stale replica|out of date|ping-req")
 """Matches the synonyms that a lesson must not use, because the demo has another term."""
@@ -60,7 +64,7 @@ async def test_page_shows_only_what_its_step_discusses(tmp_path: Path, number: i
             await visitor.wait(1.5)  # A replay starts only after its messages have settled.
             assert_buttons_match_text(visitor)
             text = visitor.pictures
-            assert BACKGROUND.findall(text) == [], text
+            assert set(BACKGROUND.findall(text)) <= OWN_COUNTS.get(number, set()), text
             assert OTHER_TERMS.findall(text) == [], text
             if number == 2:
                 assert not re.search(r"partitions|replica\b", text), text
