@@ -216,7 +216,7 @@ def dead(stage: Stage) -> StagePicture:
 
 def _announced_stop(stage: Stage, reports: Sequence[Report]) -> StagePicture:
     told = gossip_rows(reports, lambda each: (f"{each.about} is stopping", "stopping"))
-    first = f"{stage.subject} told its peers that it is stopping."
+    first = f"{stage.subject} announced by gossip that it is stopping."
     text = caption("gossip", "warn", (first, "It remains a member, and keeps its data."))
     text = text.stating(opinion_meaning(reports, stage.subject))
     return picture(told, told[:2], text, opinions_figure(stage))
