@@ -19,12 +19,13 @@ from typing import Final
 
 from cluster.config import SECOND
 from cluster.sim.interactive.commands import Setup
+from cluster.sim.interactive.manual_faults import FaultRefusedError
 from cluster.values.fault_actions import parse_fault, toggle_if_repeated
 from cluster.values.members import ALIVE, SUSPECT, NodeId
 from tests.tui.truth.data import Requests, marker_holders
 from tests.tui.truth.outputs import banner_of
 from tests.tui.truth.run import FORMED_US, Run
-from tests.tui.truth.scenarios import Scenario
+from tests.tui.truth.scenarios import CAN_DRAIN, Scenario
 from tui.draw.frame import Frame
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
@@ -99,7 +100,7 @@ class ScenarioRun(Run):
         self.observations.append(Observation(self))
         for step in self.scenario.steps:
             if isinstance(step, str):
-                self.simulation.apply_action(toggle_if_repeated(parse_fault(step)))
+                self._apply_command(step)
                 continue
             self._must_repeat_requests = False
             for second in range(1, step + 1):
@@ -107,6 +108,16 @@ class ScenarioRun(Run):
             for _ in range(PROBES_MAX - 1):
                 if self._must_repeat_requests:
                     yield self._observe_next_second(sends_requests=True)
+
+    def _apply_command(self, command: str) -> None:
+        action = toggle_if_repeated(parse_fault(command))
+        try:
+            self.simulation.apply_action(action)
+        except FaultRefusedError:
+            # The screens must show an unchanged cluster after a refusal.
+            can_drain = self.scenario.architecture in CAN_DRAIN
+            if can_drain or action.order not in ("drain", "undrain"):
+                raise
 
     def _observe_next_second(self, *, sends_requests: bool) -> Scene:
         self.requests = {}

@@ -8,6 +8,8 @@ from typing import Final, NamedTuple, get_args
 from cluster.config import ArchitectureName
 
 ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
+CAN_DRAIN: Final = ("primary", "masterless")
+"""The architectures in which a node accepts a drain."""
 _COMMON_KINDS: Final = ("kill", "kill", "kill", "split", "split")
 _KINDS: Final = (*_COMMON_KINDS, "isolate", "pause", "wipe", "add", "cut")
 _GAPS_S: Final = (0, 0, 1, 4, 4, 10)

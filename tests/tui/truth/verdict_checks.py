@@ -41,6 +41,7 @@ _COUNTED_BLAME: Final = re.compile(
 _DATA_BADGES: Final = ("DATA LOSS", "DATA AT RISK")
 _CAUSES: Final = {
     "kill": "{0} (?:is dead|was killed|is down|was removed)|{0}, the only master, is dead",
+    "stop": "{0}(?:, the only master,)? (?:is|was) stopped",
     "pause": "{0}(?:, the only master,)? (?:is|was) paused",
     "wipe": "{0}(?:, the only master,)? was wiped",
     "cut": "[Ll]ink.*{0}.* is cut|{0} cannot send to",
@@ -89,7 +90,9 @@ def mistaken_cause(run: ScenarioRun, seen: Observation) -> Faults:
     for fault in run.active_faults():
         if fault.kind == "pause" and run.world.host(fault.subject).node is None:
             continue
-        if fault.kind in ("pause", "wipe") and fault.subject in _names(" ".join(called_dead)):
+        if fault.kind in ("stop", "pause", "wipe") and fault.subject in _names(
+            " ".join(called_dead)
+        ):
             yield f"the {fault.kind} of {fault.subject} reads like a kill: {seen.verdict}"
 
 

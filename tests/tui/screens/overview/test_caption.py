@@ -10,9 +10,10 @@ from msgspec.structs import replace
 from cluster.config import MS
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
 from tests.tui.screens.overview.simulated import SimulatedCluster
-from tests.tui.truth.scenarios import ARCHITECTURES, COMMANDS
+from tests.tui.truth.scenarios import ARCHITECTURES, CAN_DRAIN, COMMANDS
 from tui.explain.caption import explain_moment
 from tui.explain.caption.moment import Caption
 from tui.explain.followed import followed_copies
@@ -77,8 +78,13 @@ def test_every_fault_changes_the_caption_and_every_term_is_defined(
     cluster = SimulatedCluster(architecture=architecture, partitions=16)
     healthy = caption_of(cluster)
     fault, wait = COMMANDS[command][:2]
+    fault = str(fault).format(a="n1", b="n2", spare="n4")
+    if architecture not in CAN_DRAIN and fault.startswith("drain"):
+        assert "refused to drain" in cluster.respond_to(parse_fault(fault)).refused
+        assert caption_of(cluster) == healthy
+        return
     seen = set()
-    for caption in captions(cluster, (str(fault).format(a="n1", b="n2", spare="n4"), wait)):
+    for caption in captions(cluster, (fault, wait)):
         seen.add(caption)
         assert look_up(caption.term) is not None
         for sentences in caption.wordings:
@@ -86,8 +92,7 @@ def test_every_fault_changes_the_caption_and_every_term_is_defined(
             assert all(each.endswith(".") and ". " not in each for each in sentences)
         lines = paint(cluster.scene, 80, 24).lines()
         assert lines[17].rstrip("│ ").endswith(".")
-    if (command, architecture) != ("drain", "single"):  # Only the master has data to move.
-        assert {caption.wordings[0][1] for caption in seen} != {healthy.wordings[0][1]}
+    assert {caption.wordings[0][1] for caption in seen} != {healthy.wordings[0][1]}
 
 
 def test_caption_of_a_drain_ends() -> None:
