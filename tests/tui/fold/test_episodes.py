@@ -37,6 +37,9 @@ def facts_of(*steps: str | int) -> list:
         command = parse_fault(step) if isinstance(step, str) else AdvanceTime(now + step * SECOND, 60 * SECOND)  # fmt: skip
         response = session.handle_command(command)
         facts += response.facts
+        while response.behind:  # A response holds a limited number of facts.
+            response = session.handle_command(command)
+            facts += response.facts
         now = response.now
     return facts
 

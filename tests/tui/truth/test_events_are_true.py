@@ -26,7 +26,7 @@ def assert_names_all_or_none(text: str, nodes: set[str]) -> None:
 
 
 def test_row_of_hints_omits_no_holder() -> None:
-    cluster = WatchedCluster(9, answers_per_s=60, profile="interactive").run("kill n5", 1)
+    cluster = WatchedCluster(9, seed=2, answers_per_s=60, profile="interactive").run("kill n5", 1)
     holders = {name for name, node in cluster.running.items() if node.hints.count_for_target("n5")}
     (row,) = (row for row in merged_event_rows(cluster.scene) if row.kind == "hints.stored")
     assert {line.node for line in row.lines} < holders
