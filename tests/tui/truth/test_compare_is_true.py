@@ -41,7 +41,16 @@ class Witness:
         self._began, self._ask = self.world.now, self.world.ask
         self._ring = self.first_ring = self.world.hosts["n5"].node.placement.ring
         self.world.ask = self._on_ask
+        self._skipped_writes: list[int] = []
+        self._clients, self._start_request = clients, clients._start_request
+        clients._start_request = self._on_start
         self.world.watchers.append(self._look_at_nodes)
+
+    def _on_start(self, planned) -> None:
+        """Record a planned write that is skipped because another client writes the same hot key."""
+        if not planned.reads_only and planned.key in self._clients._writers:
+            self._skipped_writes.append(planned.at)
+        self._start_request(planned)
 
     def _on_ask(self, name, request, then) -> None:
         call = Call(self.world.now - self._began, name, request)
@@ -106,6 +115,7 @@ class Witness:
 
     def served_share(self, began: int, ended: int) -> float:
         load = sum(2 - each.reads_only for each in self.planned if began <= each.at < ended)
+        load -= sum(began <= at < ended for at in self._skipped_writes)
         return sum(began <= call.at < ended for call in self.served) / load
 
 
@@ -197,7 +207,7 @@ def test_results_are_true(schedule, architecture, witnesses: list[Witness]) -> N
     else:
         assert outage_us - 50 * MS <= float(row["outage"][:-2]) * SECOND <= silence_us + 50 * MS
 
-    # A client skips its write while another client writes the same hot key, hence the tolerance.
+    # A skipped write counts as failed if its read fails, hence the tolerance.
     share = pytest.approx(witness.served_share(*comparison.hurt_us), abs=0.02)
     assert comparison.rows[0].during.success_rate == share
     measured_percent = 100 * comparison.rows[0].during.success_rate
