@@ -22,6 +22,7 @@ from tests.tui.truth.placement_checks import placement_rules
 from tests.tui.truth.wiretap import Wiretap
 from tui.draw.frame import Frame
 from tui.scene import Scene
+from tui.screens.messages.true_scale import AT_ONCE_US
 from tui.status.stories.story_selection import displayed_trace
 
 TIME: Final = r"([\d.]+ m?s)\b"
@@ -300,6 +301,12 @@ class NumberJudge:
         def is_step(ms: str | int) -> bool:
             return is_moment(ms) and any(is_rounded(f"{ms} ms", at - began) for at in moments)
 
+        def is_gap(time: str) -> bool:
+            # The axis rounds both ends of a gap down to a multiple of `AT_ONCE_US`.
+            gaps = (b - a for a, b in pairwise(moments))
+            errors = (-AT_ONCE_US, 0, AT_ONCE_US)
+            return any(is_rounded(time, gap + error) for gap in gaps for error in errors)
+
         def is_flight(sender: str, receiver: str, time: str) -> bool:
             return any(
                 sent.body == arrived.body and is_rounded(time, arrived.at - sent.at)
@@ -320,7 +327,7 @@ class NumberJudge:
 
         axis: Rules = {
             r"\+([\d.]+) ms": is_step,
-            rf"┆{TIME}": lambda time: any(is_rounded(time, b - a) for a, b in pairwise(moments)),
+            rf"┆{TIME}": is_gap,
         }
         return {
             **(axis if scene.story_selection.true_scale else {}),
