@@ -132,10 +132,12 @@ class Failure(CountedCluster):
         yield rf"another {TIME}", period(returned, max(compared.values()), REPORT_S)
 
     def truths_of_removal(self) -> Truths:
-        removed = self.marked("removed", self.began)[0]
+        removed, *_, last_removed = self.marked("removed", self.began)
         copied = max(self.wiretap.changes(name, "receiving")[-1][0] for name in PEERS)
         yield rf"Keep hints\W+{TIME}", period(self.hint_changes()[0][0], removed)
-        yield rf"Re-replicate\W+{TIME}", period(removed, copied, REPORT_S)
+        # The stage begins with the removal that reaches the dashboard first, from any peer.
+        spread_s = (last_removed - removed) / SECOND
+        yield rf"Re-replicate\W+{TIME}", period(last_removed, copied, REPORT_S + spread_s)
         yield rf"Converged\W+{TIME}", (0, REPORT_S)
         yield rf"{COUNT} replicas rebuilt", exactly(self.replicas)
         yield rf"from the ring after {TIME}", period(self.began, removed)
