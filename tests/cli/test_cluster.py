@@ -157,7 +157,7 @@ def test_oversized_key_gives_a_one_line_error(at: str) -> None:
 
 @pytest.mark.slow
 def test_fault_is_rejected_without_allow_faults(at: str) -> None:
-    assert b"--allow-faults" in run("fault", "partition", "n1", "--at", at).stderr
+    assert b"--allow-faults" in run("fault", "split", "n1", "--at", at).stderr
     ran = run("fault", "cut", "n1", "--at", at)
     assert ran.returncode == 2
     assert b"--allow-faults" in ran.stderr

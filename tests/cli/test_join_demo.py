@@ -46,7 +46,7 @@ def test_explicit_or_stored_number_is_kept(demo: Node, tmp_path: Path, is_stored
             options = []
     command = [sys.executable, ROOT / "masterless.py", *guest(data, demo.gossip), *options]
     result = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-    assert (result.returncode, "--partitions" in result.stderr) == (1, True)
+    assert (result.returncode, "--partitions" in result.stderr) == (78, True)
     assert json.loads((data / "node.json").read_text("utf-8"))["partitions"] == 64
 
 

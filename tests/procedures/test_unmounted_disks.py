@@ -6,6 +6,8 @@ from random import Random
 
 import pytest
 
+from masterless import RequestError
+from tests.old_leave import never_refuse_to_leave
 from tests.procedures.deployment import Setup
 from tests.procedures.simulated import SimulatedDeployment, run_with_json
 
@@ -34,13 +36,14 @@ histories = pytest.mark.parametrize(
 
 
 def shut_down(setup: Setup, seed: int) -> SimulatedDeployment:
-    """Return a cluster with keys, whose nodes have left in a random order."""
+    """Return a cluster with keys, whose nodes have left in a random order, as under version 0.15."""
     nodes = SimulatedDeployment(setup, seed)
     nodes.start(*nodes.names)
     nodes.wait()
     nodes.write()
     nodes.write()
     for name in Random(seed).sample(nodes.names, setup.size):
+        never_refuse_to_leave(nodes.world.host(name).node)
         nodes.leave(name)
         nodes.sleep(1)
     return nodes
@@ -76,7 +79,8 @@ def test_unmounted_disks_are_reported_and_can_return(setup: Setup, seed: int) ->
     nodes.back_up(keeper)
     nodes.wipe(keeper)
     start_in_turn(nodes)
-    assert not any(nodes.read("n1").values())
+    with pytest.raises(RequestError, match="not known"):
+        nodes.read("n1")
     assert "replicas-lost" in alarms(nodes)
 
     # The steps of "Earlier writes are missing" in rescue.md.

@@ -21,19 +21,10 @@ NOT_RESULTS = {
 
 @pytest.mark.slow
 @pytest.mark.real
-@pytest.mark.parametrize(
-    "imports",
-    [
-        pytest.param("", id="current"),
-        pytest.param(
-            "from tui.status.key_detail import *\nfrom tui.view.model import Belief", id="old-path"
-        ),
-    ],
-)
-def test_every_result_type_survives_pickle_and_deepcopy(imports: str) -> None:
+def test_every_result_type_survives_pickle_and_deepcopy() -> None:
     done = subprocess.run(
         [sys.executable, "-", *RECORDINGS],
-        input=f"{imports}\n{PROGRAM.read_text('utf-8')}",
+        input=PROGRAM.read_text("utf-8"),
         cwd=ROOT,
         capture_output=True,
         text=True,

@@ -14,8 +14,13 @@ from cluster.analysis.incidents.model import Incident
 from cluster.api.http_client import HANGS, REFUSES
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import is_live, member_agreement
+from tui.status.state.system import is_inspected
 from tui.view.memo import IdentityCache
-from tui.view.model import ClusterView, is_stopped_for_launcher
+from tui.view.model import ClusterView, NodeView, is_stopped_for_launcher
+
+COMING_US: Final = 5_000_000
+"""Microseconds within which a node that started with the rest of the cluster is expected to join.
+"""
 
 Liveness = Literal["running", "stopped", "unread"]
 """What the observer knows about a node's process.
@@ -71,6 +76,14 @@ def liveness(view: ClusterView, name: NodeId, now: int) -> Liveness:
         if opinion not in (None, MemberState.ALIVE, MemberState.LEFT):
             return "stopped"
     return "unread"
+
+
+def is_kept_waiting(view: ClusterView, node: NodeView, now: int) -> bool:
+    """Return whether an empty node waits for its cluster. Under a launcher, which starts the awaited
+    nodes too, the first seconds of the wait are part of the start.
+    """
+    is_starting = not is_inspected(view) and now - node.started_at < COMING_US
+    return bool(node.rejoin_wait) and not is_starting
 
 
 def are_stopped(view: ClusterView, names: Iterable[NodeId], now: int) -> bool:

@@ -26,6 +26,7 @@ from tui.status.health.refusals import (
 from tui.status.health.statements import SHORT_NAMES_MAX, info_finding, sorted_nodes
 from tui.status.state.assessment import Assessment, Side
 from tui.status.state.diagnoses import ABSENT, FAILED_DISK, has_failing_api
+from tui.status.state.liveness import is_kept_waiting
 from tui.status.state.request_failures import member_failures
 from tui.status.state.ring_options import nodes_by_ring_options
 from tui.status.state.system import is_inspected
@@ -135,7 +136,7 @@ def _decide_effect(assessment: Assessment) -> ClientEffect:
             if (
                 name in side.without_master
                 or name in unconnected
-                or view.nodes[name].rejoin_wait
+                or is_kept_waiting(view, view.nodes[name], assessment.now)
                 or not (side.readable or side.writable)
             ):
                 outcomes[name] = "failing"

@@ -21,15 +21,12 @@ from tui.status.health.statements import info_finding
 from tui.status.state.agreement import is_live, is_node_monitored
 from tui.status.state.assessment import Assessment
 from tui.status.state.connection import is_disconnected
-from tui.status.state.liveness import has_exited
+from tui.status.state.liveness import COMING_US, has_exited, is_kept_waiting
 from tui.status.state.observed import is_adapter_detached
 from tui.status.state.system import LINKS_MISSING, is_inspected, nodes_reported_by_adapter
 from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView, NodeView
 
-COMING_US: Final = 5_000_000
-"""Microseconds within which a node that started with the rest of the cluster is expected to join.
-"""
 LOST_US: Final = 10_000_000
 """Microseconds for which the verdict mentions facts that the dashboard missed."""
 ERRORS_MAX: Final = 2
@@ -100,9 +97,7 @@ def check_waiting_nodes(assessment: Assessment) -> Iterator[Finding]:
         return  # `check_keepers` names the absent members.
     by_reason: dict[str, list[NodeId]] = {}
     for node in assessment.live_nodes:
-        # A launcher starts the awaited nodes at the same time.
-        is_starting = assessment.now - node.started_at < COMING_US
-        if node.rejoin_wait and (is_inspected(assessment.view) or not is_starting):
+        if is_kept_waiting(assessment.view, node, assessment.now):
             by_reason.setdefault(node.rejoin_wait, []).append(node.name)
     for reason, names in by_reason.items():
         impact = f"{with_verb(names, 'is', 'are')} waiting to join"
