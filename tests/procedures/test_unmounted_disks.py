@@ -75,9 +75,10 @@ def test_no_loss_remains_after_all_disks_have_returned(setup: Setup, seed: int) 
 @histories
 def test_unmounted_disks_are_reported_and_can_return(setup: Setup, seed: int) -> None:
     nodes = shut_down(setup, seed)
-    (keeper,) = (name for name in nodes.names if not nodes.world.host(name).disk.meta("left"))
-    nodes.back_up(keeper)
-    nodes.wipe(keeper)
+    keepers = [name for name in nodes.names if not nodes.world.host(name).disk.meta("left")]
+    for keeper in keepers:
+        nodes.back_up(keeper)
+        nodes.wipe(keeper)
     start_in_turn(nodes)
     with pytest.raises(RequestError, match="not known"):
         nodes.read("n1")
@@ -85,7 +86,8 @@ def test_unmounted_disks_are_reported_and_can_return(setup: Setup, seed: int) ->
 
     # The steps of "Earlier writes are missing" in rescue.md.
     nodes.kill(*nodes.names)
-    nodes.restore(keeper)
+    for keeper in keepers:
+        nodes.restore(keeper)
     nodes.start(*nodes.names)
     nodes.sleep(SETTLE_S)
     nodes.check()

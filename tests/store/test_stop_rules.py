@@ -6,6 +6,7 @@ from cluster.config import LAN, LOCAL, STOP_MAX_US
 from cluster.inputs import DrainCommand, LeaveCommand, StopCommand
 from cluster.membership.departures import reason_to_stay
 from cluster.messages import PushPull, PutRequest, ReplicaWrite, ReplicaWritten
+from masterless import RequestError, Simulation
 from tests.membership.lone_node import claim
 from tests.scripted import ALIVE, DEAD, KEY, OLD, REMOVED, A, B, C, D, ScriptedNode
 
@@ -161,3 +162,16 @@ def test_wait_ends_when_every_seed_has_responded_without_data(unresolved):
     for peer in (B, C):
         respond(node, peer, has_data=False)
     assert node.members.is_waiting == bool(unresolved)
+
+
+def test_write_for_a_stopped_worker_is_refused_and_blocks_no_other_request():
+    with Simulation(4, architecture="primary") as cluster:
+        cluster.stop("n3")
+        client, kinds = cluster.client("n1", retry_for=0), []
+        for number in range(24):
+            try:
+                client.put(f"key{number}", "value")
+            except RequestError as error:
+                kinds.append(error.kind)
+        assert set(kinds) == {"unavailable"}
+        assert len(kinds) < 24

@@ -244,9 +244,6 @@ def _partial_outage(
         text = f"{short}, and so do {reads}" if unreadable else short
         return ClientEffect("writes-fail", text, short, shortest="Writes fail" if scope else short)
     if any(len(side.writable) < total for side in sides):
-        if waits_for_stopped_worker(assessment):
-            text = "Requests for any key can fail"
-            return ClientEffect("some-fail", text, shortest=_SOME_WRITES_FAIL)
         text = "Some reads and writes fail" if unreadable else _SOME_WRITES_FAIL
         return ClientEffect("some-fail", text, shortest=_SOME_WRITES_FAIL)
     if keys := max(side.blocked_keys for side in sides):
@@ -260,15 +257,6 @@ def _partial_outage(
     shortest = "Reads fail" if unreadable == total else "Only some reads fail"
     text = _writes_succeed_but(assessment, f"{reads} fail", scope)
     return ClientEffect("reads-fail", text, shortest="Some reads fail" if scope else shortest)
-
-
-def waits_for_stopped_worker(assessment: Assessment) -> bool:
-    """Return whether the master of `primary` queues requests behind those for a stopped worker,
-    which keeps its partitions.
-    """
-    if assessment.architecture != "primary" or not assessment.nodes_with("stopped"):
-        return False
-    return any(side.is_impaired for side in assessment.sides)
 
 
 def _do_only_full_disks_stop_writes(assessment: Assessment) -> bool:
