@@ -42,7 +42,10 @@ def shut_down(setup: Setup, seed: int) -> SimulatedDeployment:
     nodes.wait()
     nodes.write()
     nodes.write()
-    for name in Random(seed).sample(nodes.names, setup.size):
+    order = Random(seed).sample(nodes.names, setup.size)
+    if setup.architecture == "primary":
+        order.sort(key="n1".__eq__)  # A worker can hand over its data only while the master runs.
+    for name in order:
         never_refuse_to_leave(nodes.world.host(name).node)
         nodes.leave(name)
         nodes.sleep(1)
