@@ -72,7 +72,7 @@ def test_siblings_in_redirected_output(address, monkeypatch, capsys) -> None:
 
 
 def test_drain(address, monkeypatch, capsys) -> None:
-    monkeypatch.setattr(operate, "_drain_warnings", lambda _: ["Too few nodes remain."])
+    monkeypatch.setattr(operate, "_drain_warnings", lambda _, undo: [f"To cancel, run: {undo}"])
     monkeypatch.setattr(operate, "send_command", lambda *_: None)
     args = parse("drain", address)
     args.run(args)
