@@ -63,7 +63,6 @@ class DataOrigins:
         self._out = out
         self._records = records
         self._saved = _SavedOrigins()
-        self._write_refused = False
 
     def boot(self) -> None:
         saved = decode_or_none(self._records.meta(_ORIGINS_KEY), _SavedOrigins)
@@ -127,11 +126,6 @@ class DataOrigins:
         complete = _bounded({*self._saved.complete, *origins})
         self._save(replace(self._saved, complete=complete, lacks_data=False))
 
-    def retry_failed_save(self) -> None:
-        """Persist the state again if the previous write failed."""
-        if self._write_refused:
-            self._save(self._saved)
-
     def _with_own_origin(self, saved: _SavedOrigins) -> _SavedOrigins:
         """Return the state with a new origin if the data is not a complete copy of known origins."""
         if saved.complete and set(saved.copying).issubset(saved.complete):
@@ -147,12 +141,13 @@ class DataOrigins:
             self._save(saved)
 
     def _save(self, saved: _SavedOrigins) -> None:
-        self._saved, self._write_refused = saved, False
+        self._saved = saved
+        self._persist()
 
-        def on_stored(error: str) -> None:
-            self._write_refused = self._write_refused or bool(error)
-
-        self._out.persist((PutMeta(_ORIGINS_KEY, msgspec.msgpack.encode(saved)),), on_stored)
+    def _persist(self) -> None:
+        """Store the state ahead of any later key, which would otherwise appear to have another origin."""
+        write = PutMeta(_ORIGINS_KEY, msgspec.msgpack.encode(self._saved))
+        self._out.persist_or_repeat((write,), self._persist)
 
 
 def _bounded(origins: set[DataOrigin]) -> Origins:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import msgspec
+
 from cluster.facts import Fact
 from cluster.inputs import AcceptLossCommand, SnapshotQuery
 from cluster.masters import origins
@@ -123,3 +125,17 @@ def test_writes_discarded_after_a_split_are_reported_until_the_loss_is_accepted(
     for name in FOUNDERS:
         cluster.ask(name, AcceptLossCommand(()))
     assert not loss_subcodes(cluster)
+
+
+def test_rejected_origin_reaches_the_disk_before_the_first_key() -> None:
+    cluster = stopped_cluster()
+    cluster.world.wipe_disk("n1")
+    cluster.world.start("n1", FOLLOWERS)
+    disk = cluster.world.host("n1").disk
+    assert cluster.until(lambda: cluster.masters() == ["n1"])
+    disk.full = True
+    assert cluster.until(lambda: not disk._committing and not disk._queued)
+    disk.full = False
+    assert not msgspec.msgpack.decode(disk.durable.metas[origins._ORIGINS_KEY])[0]
+    assert cluster.put("n1", "new", "new") == "ok"
+    assert msgspec.msgpack.decode(disk.durable.metas[origins._ORIGINS_KEY])[0]
