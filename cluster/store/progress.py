@@ -231,6 +231,12 @@ class SourceSelector:
         fetched_from = transfer.asked | transfer.merged
         return owners <= fetched_from and live_members <= fetched_from
 
+    def has_fetched_all_live_members(self, transfer: PartitionTransfer) -> bool:
+        """Return whether each member that might respond has sent its data, complete or not."""
+        fetched_from = transfer.merged | transfer.incomplete_sources
+        is_fetched = fetched_from.issuperset(self._members.peers(MemberState.SUSPECT))
+        return is_fetched and not self.unfetched_draining_nodes(transfer)
+
     def count_owners_with_new_disks(self, partition: int) -> int:
         """Count the owners of a partition that may have lost their data at the same time as this
         node.

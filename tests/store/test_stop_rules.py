@@ -8,6 +8,7 @@ from cluster.membership.departures import reason_to_stay
 from cluster.messages import PushPull, PutRequest, ReplicaWrite, ReplicaWritten
 from masterless import RequestError, Simulation
 from tests.membership.lone_node import claim
+from tests.procedures.shutdowns import Shutdown
 from tests.scripted import ALIVE, DEAD, KEY, OLD, REMOVED, A, B, C, D, ScriptedNode
 
 # --- a stop ------------------------------------------------------------------------------------------
@@ -175,3 +176,15 @@ def test_write_for_a_stopped_worker_is_refused_and_blocks_no_other_request():
                 kinds.append(error.kind)
         assert set(kinds) == {"unavailable"}
         assert len(kinds) < 24
+
+
+def test_undone_drain_leaves_keys_readable_while_other_owners_are_stopped():
+    cluster = Shutdown(size=5, profile="local")
+    cluster.shut_down("in-turn", "n4", "n5")
+    cluster.sleep(2)
+    assert cluster.are_all_keys_readable()
+    for options in ((), ("--undo",)):
+        cluster.command("drain", cluster.address("n3"), *options)
+        cluster.sleep(5)
+        assert cluster.are_all_keys_readable()
+    assert cluster.snapshot_of("n3").receiving

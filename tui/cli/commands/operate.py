@@ -176,11 +176,8 @@ def _drain_warnings(node_address: str, undo_command: str) -> list[str]:
         plan = plan_rebalance(view, now, joins=(), drains=(name,))
     except (CommandError, PlanError):
         return []
-    # An undo would wait for the same nodes, and make reads fail in the meantime.
-    if blocked := receiver_warnings(view, now, plan):
-        step = "Repair that node first, even if you want to undo the drain."
-        return [*plan_warnings(plan), *(f"{text} {step}" for text in blocked)]
-    return [f"{text} To cancel the drain, run: {undo_command}" for text in plan_warnings(plan)]
+    warnings = [*plan_warnings(plan), *receiver_warnings(view, now, plan)]
+    return [f"{text} To cancel the drain, run: {undo_command}" for text in warnings]
 
 
 def forget_command(args: argparse.Namespace) -> ExitStatus:
