@@ -41,6 +41,7 @@ class _Read:
     own: Versions
     """The coordinator's record when the read began."""
     is_own_complete: bool
+    is_own_waiting: bool
     values: dict[str, ReplicaValue] = field(default_factory=dict)
 
 
@@ -185,6 +186,7 @@ class ReplicaRules:
             self._ring_changes[step.name],
             EMPTY if disk.is_corrupt(partition, query.key) else disk.latest(partition, query.key),
             self._history.transfers.is_complete(step.name, partition),
+            self._history.transfers.has_asked_live_members(step, partition),
         )
         self._reads_by_request[event.id] = self._reads_by_number[step.name, query.number] = read
 
@@ -197,6 +199,12 @@ class ReplicaRules:
             value.receiving or is_complete or not value.owner,
             "incomplete-replica-counts",
             f"{step.name} responds as a complete owner of partition {partition}, but isn't one",
+        )
+        self._require(
+            not value.awaits_absent
+            or self._history.transfers.has_asked_live_members(step, partition),
+            "incomplete-replica-counts",
+            f"{step.name} awaits only absent members for partition {partition}, but lacks a live one",
         )
 
     def _on_value(self, step: Step, value: ReplicaValue) -> None:
@@ -229,8 +237,12 @@ class ReplicaRules:
             complete_owners.add(step.name)
         if step.name in complete_owners or step.name not in owners:
             counted.add(step.name)
-        alive_owners = sum(map(step.host.node.members.is_alive, owners))
-        fallbacks = min(len(counted - owners), max(0, options.read_quorum - alive_owners))
+        waiting = {name for name, value in read.values.items() if value.awaits_absent}
+        if read.is_own_waiting and step.name not in counted:
+            waiting.add(step.name)
+        alive_owners = sum(map(step.host.node.members.is_alive, owners - waiting))
+        stand_ins = (counted - owners) | waiting
+        fallbacks = min(len(stand_ins), max(0, options.read_quorum - alive_owners))
         self._require(
             len(counted & owners) + fallbacks >= options.read_quorum,
             "read-without-quorum",

@@ -77,6 +77,11 @@ class TransferRules:
         """Return whether a node owns a partition and has finished its transfer."""
         return self._partitions[self._world.hosts[name].disk][partition].is_complete
 
+    def has_asked_live_members(self, step: Step, partition: int) -> bool:
+        """Return whether a node's current transfer has received a last page from each live member."""
+        sources = self._partitions[step.host.disk][partition].sources
+        return sources.keys() >= set(step.host.node.members.peers(ALIVE))
+
     def _on_drain(self, step: Step, _fact: DrainProgressed | DrainEnded) -> None:
         self.drained_processes.add(step.host.node)
 
