@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from msgspec import Struct
+
 from cluster.config import RepairConfig
 from cluster.effects import DropRecord, Records
 from cluster.facts import CopiesDropped
@@ -12,6 +14,16 @@ from cluster.store.hints import Hints
 from cluster.store.merkle import MerkleTrees
 from cluster.store.placement import Placement
 from cluster.values.members import NodeId
+
+
+class _Deletion(Struct, frozen=True):
+    """The progress of the deletion of one copy."""
+
+    root_hash: int
+    """The root hash of the remaining keys, all of which every owner has confirmed."""
+    deleted: int = 0
+    after: bytes = b""
+    """The key after which the deletion continues."""
 
 
 class MisplacedCopies:
@@ -26,7 +38,7 @@ class MisplacedCopies:
     Anti-entropy therefore compares a misplaced copy with each owner, and sends the owner any
     versions that it lacks. The copy stays until *every* owner in the current ring has confirmed
     that it persisted the copy's current content. The copy is then deleted page by page, except for
-    keys with a pending hint. A copy is never deleted while the ring has fewer members than the
+    keys with a pending hint. A further write stops the deletion. A copy is never deleted while the ring has fewer members than the
     write quorum.
     """
 
@@ -49,10 +61,7 @@ class MisplacedCopies:
         """Sorted partitions in which this node stores keys although it doesn't own them."""
         self._confirmations: dict[int, tuple[int, set[NodeId]]] = {}
         """For each partition, the root hash that was compared and the owners that confirmed it."""
-        self._dropping: dict[int, tuple[int, bytes]] = {}
-        """For each partition that is being deleted, the number of deleted keys and the key after
-        which deletion continues.
-        """
+        self._dropping: dict[int, _Deletion] = {}
         self._last_compared: dict[NodeId, int] = {}
         self.on_drop: Callable[[int], None] = lambda _partition: None
         """Callback that runs before keys of a partition are deleted, because the local copy is then
@@ -115,8 +124,13 @@ class MisplacedCopies:
         """Return whether this node stores no data of a partition that `owner` might lack."""
         return not self._records.keys(partition) or self._owner_has_data(partition, owner)
 
+    def _is_deletion_confirmed(self, partition: int) -> bool:
+        """Return whether a copy is being deleted, and hasn't received a write since that began."""
+        deletion = self._dropping.get(partition)
+        return deletion is not None and deletion.root_hash == self._trees.root_hash(partition)
+
     def _owner_has_data(self, partition: int, owner: NodeId) -> bool:
-        if partition in self._dropping:
+        if self._is_deletion_confirmed(partition):
             return True
         root, owners = self._confirmations.get(partition, (0, frozenset[NodeId]()))
         return owner in owners and root == self._trees.root_hash(partition)
@@ -137,27 +151,30 @@ class MisplacedCopies:
         placement = self._placement
         if owners >= set(placement.ring.owners[partition]) and placement.has_quorum_of_members():
             self._confirmations.pop(partition)
-            if partition not in self._dropping:
-                self._dropping[partition] = (0, b"")
+            if not self._is_deletion_confirmed(partition):
+                self._dropping[partition] = _Deletion(root_hash)
                 self._out.set_timer(("misplaced",), self._out.now)
 
     def delete_next_page(self) -> None:
         """Delete the next page of records from a leftover copy of a partition. A copy is deleted
         only after every owner has confirmed that it has the data.
         """
+        self._dropping = {p: d for p, d in self._dropping.items() if self._is_deletion_confirmed(p)}
         if not self._dropping:
             return
         partition = min(self._dropping)
-        deleted, after = self._dropping[partition]
+        deletion = self._dropping[partition]
         self.on_drop(partition)
-        rows = self._records.scan(partition, after, self._config.page_bytes)
+        rows = self._records.scan(partition, deletion.after, self._config.page_bytes)
         has_hint = self._hints.has_hint
         drops = [DropRecord(partition, key) for key, _ in rows if not has_hint(partition, key)]
         if drops:
             self._out.persist(tuple(drops))
-        deleted += len(drops)
+        deleted = deletion.deleted + len(drops)
         if rows:
-            self._dropping[partition] = (deleted, rows[-1][0])
+            self._dropping[partition] = _Deletion(
+                self._trees.root_hash(partition), deleted, rows[-1][0]
+            )
         else:
             del self._dropping[partition]
             self._out.emit(CopiesDropped(partition, deleted))

@@ -343,10 +343,22 @@ def test_misplaced_copy_is_deleted_page_by_page_after_every_owner_has_confirmed_
 
 def test_misplaced_key_with_a_hint_is_not_deleted():
     node = former_owner()
-    confirm(node, A, B, C)
     node.store(NEW)
+    node.now += SECOND
+    confirm(node, A, B, C)
     node.fire("misplaced")
     assert (node.stored(KEY), node.stored(KEY2)) == (NEW, EMPTY)
+
+
+def test_write_stops_the_deletion_of_a_misplaced_copy():
+    node = former_owner(page_bytes=1)
+    confirm(node, A, B, C)
+    node.fire("misplaced")
+    node.store(NEW, KEY2)
+    assert node.core.misplaced.count_synced_owners(0) == 0
+    node.fire("misplaced")
+    assert ("misplaced",) not in node.timers
+    assert (node.stored(KEY2), node.facts(CopiesDropped)) == (NEW, [])
 
 
 def test_write_to_a_misplaced_copy_voids_earlier_confirmations():
