@@ -49,6 +49,7 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
         ),
         "room-worker-fails": bool(rooms.worker_error),
         "room-kind-missing": bool(rooms.unrunnable_count),
+        "room-diverged": bool(rooms.diverged_count),
         "room-quarantined": bool(rooms.quarantined_count),
         # Only a comparison of both ends can tell a firewall from a stall or from packet loss.
         "partial-link": bool(state.path_problems),

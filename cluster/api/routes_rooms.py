@@ -2,7 +2,7 @@
 
 - `POST /rooms/NAME` sends the body as a message. `?act=` is `call` (the default), `cast`, `open` or
   `close`. `open` also accepts `behaviour` and `keep`. `again=1` declares that the message is
-  idempotent.
+  idempotent. For a diverged room, `states` lists the states, and `resolve` chooses one.
 - `DELETE /rooms/NAME` closes the room and deletes its state.
 - `GET /rooms/NAME/feed` streams the room's events as `{"room", "node", "event"}`, in lines or
   WebSocket text frames. A slow reader receives a `missed` notice with the number of dropped events.
@@ -19,7 +19,7 @@ import re
 from base64 import b64encode
 from collections.abc import Iterable
 from hashlib import blake2b
-from typing import Final, Literal, get_args
+from typing import Final, get_args
 from urllib.parse import unquote
 
 import msgspec
@@ -51,6 +51,7 @@ from cluster.values.rooms import (
     BEHAVIOUR_NAME_PATTERN,
     ROOM_NAME_PATTERN,
     Durability,
+    RoomAct,
     Token,
     room_topic,
 )
@@ -92,7 +93,7 @@ class RoomJson(Struct, frozen=True):
     blocked: bool = False
     """Whether the room can't acknowledge changes because its node can reach too few replicas."""
     error: str | UnsetType = UNSET
-    """The code with which calls are rejected: `given up`, `unknown behaviour` or `no worker`."""
+    """The code with which calls are rejected: `given up`, `diverged`, `unknown behaviour` or `no worker`."""
     detail: str | UnsetType = UNSET
     """Human-readable explanation of `error`."""
 
@@ -161,10 +162,8 @@ def rooms_digest(rooms: Iterable[tuple[NodeId, RoomRow]]) -> str:
 NODE: Final = "X-Masterless-Room-Node"
 TOKEN: Final = "X-Masterless-Room-Token"
 
-Act = Literal["call", "cast", "open", "close"]
-
 _NAME: Final = re.compile(ROOM_NAME_PATTERN, re.ASCII)
-_ACTS: Final[tuple[Act, ...]] = get_args(Act)
+_ACTS: Final[tuple[RoomAct, ...]] = get_args(RoomAct)
 _KEEPS: Final[tuple[Durability, ...]] = get_args(Durability)
 
 
@@ -184,10 +183,10 @@ async def post_to_room(api: ApiContext, name: str, request: HttpRequest) -> Http
     expects a reply. `?act=` selects another action, such as closing the room.
     """
     parameters = request.parse_query("act", "behaviour", "keep", "again")
-    act: Act = parse_choice(parameters, "act", _ACTS, "call")
+    act: RoomAct = parse_choice(parameters, "act", _ACTS, "call")
     idempotent = parse_flag(parameters, "again", "if the message is idempotent")
-    if act == "close":
-        _require_empty_body(request, "close")
+    if act in ("close", "states"):
+        _require_empty_body(request, act)
     for parameter in ("behaviour", "keep"):
         if act != "open" and parameter in parameters:
             raise HttpError(400, "unknown parameter", f"{parameter} is valid only with act=open")
@@ -205,7 +204,8 @@ async def post_to_room(api: ApiContext, name: str, request: HttpRequest) -> Http
             413, "message too long", f"the message exceeds the limit of {limit} bytes for a room"
         )
     write_id = parse_write_id(request, act, request.body)
-    room_request = RoomRequest(name, act, request.body, behaviour, keep, idempotent, write_id)
+    message = request.body.strip() if act == "resolve" else request.body
+    room_request = RoomRequest(name, act, message, behaviour, keep, idempotent, write_id)
     return _room_response(room_request, await submit_to_node(api.node, room_request, RoomResponse))
 
 
@@ -258,7 +258,7 @@ def _require_empty_body(request: HttpRequest, action: str) -> None:
 def _room_response(room_request: RoomRequest, response: RoomResponse) -> HttpResponse:
     token = fencing_token_to_json(response.token)
     headers = {NODE: response.node, TOKEN: msgspec.json.encode(token).decode(), **NO_SNIFF_HEADERS}
-    if room_request.act == "call":
+    if room_request.act in ("call", "states"):
         return HttpResponse(200, response.reply, _guess_media_type(response.reply), headers)
     body: dict[str, object] = {
         "room": room_request.room,

@@ -201,6 +201,14 @@ class AsyncClient:
         """Stop a room and delete its state."""
         return await self._run(operations.close_room(self._nodes, name))
 
+    async def room_states(self, name: str) -> RoomResult:
+        """List the states of a diverged room. Each item of `value["states"]` has an `id` and a `state`."""
+        return await self._run(operations.room_states(self._nodes, name))
+
+    async def resolve_room(self, name: str, state_id: str) -> RoomResult:
+        """Continue a diverged room with one of its states, and discard its other states."""
+        return await self._run(operations.resolve_room(self._nodes, name, state_id))
+
     # --- topics ----------------------------------------------------------------------------------
 
     async def publish(self, topic: str, payload: bytes | str) -> None:

@@ -205,6 +205,14 @@ class Client:
         """Stop a room and delete its state."""
         return self._run(operations.close_room(self._nodes, name))
 
+    def room_states(self, name: str) -> RoomResult:
+        """List the states of a diverged room. Each item of `value["states"]` has an `id` and a `state`."""
+        return self._run(operations.room_states(self._nodes, name))
+
+    def resolve_room(self, name: str, state_id: str) -> RoomResult:
+        """Continue a diverged room with one of its states, and discard its other states."""
+        return self._run(operations.resolve_room(self._nodes, name, state_id))
+
     # --- topics ----------------------------------------------------------------------------------
 
     def publish(self, topic: str, payload: bytes | str) -> None:

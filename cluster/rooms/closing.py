@@ -11,7 +11,14 @@ from collections.abc import Callable
 
 from cluster.facts import RoomExited
 from cluster.membership.membership import Membership
-from cluster.messages import DeleteRequest, Refusal, RoomHandoffAck, RoomResponse, WriteResponse
+from cluster.messages import (
+    DeleteRequest,
+    Refusal,
+    RoomHandoffAck,
+    RoomRequest,
+    RoomResponse,
+    WriteResponse,
+)
 from cluster.outbox import Outbox
 from cluster.rooms.acquisition import RoomAcquisition
 from cluster.rooms.call_receipts import CallDeduplicator, add_dedup_receipt
@@ -24,6 +31,7 @@ from cluster.values.room_lineage import (
     encode_tombstone_type,
     join_closes,
     merge_lineages,
+    opening_of_request,
 )
 from cluster.values.rooms import NO_TOKEN, RoomRecord, Token, read_room_record, room_key
 from cluster.values.versions import Context, Versions, join_contexts
@@ -51,7 +59,9 @@ class ClosedRooms:
                 self._members.send(received.sender, ack)
         crashed = claim.predecessor
         if crashed is not None and _is_closed(crashed.lineage, crashed.context, record):
-            claim.predecessor = claim.inherited_state = None
+            claim.predecessor = None
+        if claim.chosen is not None and claim.chosen.known_lineage.is_closed_by(record.closed):
+            claim.chosen = None
         # A process that is closing the room stops when its own delete has finished.
         if process is None or process.close_request is not None:
             return record
@@ -72,9 +82,10 @@ class ClosedRooms:
             request = message.request
             if request.act not in ("open", "close"):
                 continue
+            has_opened_closed_room = request.act == "open" and _has_closed(record, request)
             if calls.may_have_forgotten(request, message.at):
                 self._runner.respond(message.caller, FORGOTTEN_ATTEMPT)
-            elif not calls.has_applied(request):
+            elif not (calls.has_applied(request) or has_opened_closed_room):
                 continue
             elif request.act == "close" and not record.checkpoints:
                 closers.append(message)
@@ -116,6 +127,12 @@ class ClosedRooms:
             tombstone_type=encode_tombstone_type(_closes_after_delete(record, token)),
         )
         self._runner.submit_to_store(delete, on_deleted)
+
+
+def _has_closed(record: RoomRecord, opener: RoomRequest) -> bool:
+    """Return whether an earlier attempt of a request has created a room that is now closed."""
+    write_id = opener.write_id
+    return write_id is not None and opening_of_request(write_id.write) in record.closed
 
 
 def _closes_after_delete(record: RoomRecord, token: Token) -> Openings:

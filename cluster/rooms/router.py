@@ -69,7 +69,7 @@ class OpenCall(Struct):
 
 def _may_resend(request: RoomRequest) -> bool:
     """Return whether a request may be sent again after an attempt with an unknown outcome."""
-    return request.again or request.act in ("open", "close")
+    return request.again or request.act in ("open", "close", "states")
 
 
 class _RoomListQuery(Struct):

@@ -17,16 +17,10 @@ The supervisors count only the crashes of built-in rooms. For user-defined rooms
 from __future__ import annotations
 
 from collections import Counter, deque
-from typing import Generic, TypeVar
 
 from msgspec import Struct
 
 from cluster.config import RoomsConfig
-from cluster.values.rooms import (
-    Token,
-)
-
-S = TypeVar("S")
 
 
 class Restart(Struct, frozen=True):
@@ -113,47 +107,3 @@ class Supervisor:
     def _has_most_crashes(self, room: str, now: int) -> bool:
         crash_counts = Counter(name for at, name in self._crashes if now - at <= self._window_us)
         return crash_counts[room] == max(crash_counts.values())
-
-
-class PreCrashState(Struct, Generic[S], frozen=True):
-    """The state that a crashed process left to its successor."""
-
-    token: Token
-    """Fencing token of the process that crashed."""
-    state: S
-
-
-class CrashedRoomStates(Generic[S]):
-    """Stores the state of crashed rooms that have `keep="heir"` until they restart.
-
-    This is modelled on the heir of an ETS table (Erlang/OTP, ets(3), `{heir, Pid, HeirData}`). The
-    states survive a restart of all rooms, because the heir isn't a child of their supervisor, but
-    they don't survive the node. The caller must call `forget` for a room that is closed, fails
-    permanently or moves, or the room could later restart with an old state.
-    """
-
-    def __init__(self, config: RoomsConfig) -> None:
-        self._rooms_max = config.rooms_max
-        self._states: dict[str, PreCrashState[S]] = {}
-
-    def __len__(self) -> int:
-        return len(self._states)
-
-    def try_store_state(self, room: str, token: Token, state: S) -> bool:
-        """Keep the state of a crashed room until the room restarts. Return False if there is no
-        space, or if a state with a higher fencing token is already stored.
-        """
-        existing = self._states.get(room)
-        if existing is None and len(self._states) >= self._rooms_max:
-            return False
-        if existing is not None and existing.token > token:
-            return False
-        self._states[room] = PreCrashState(token, state)
-        return True
-
-    def take_state(self, room: str) -> PreCrashState[S] | None:
-        """Remove and return the stored state of a room, or return None if there is none."""
-        return self._states.pop(room, None)
-
-    def forget(self, room: str) -> None:
-        self._states.pop(room, None)

@@ -16,8 +16,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from msgspec.structs import replace
-
 from cluster.facts import RoomExited
 from cluster.messages import Refusal
 from cluster.outbox import Outbox
@@ -26,6 +24,7 @@ from cluster.rooms.job_queue import JobQueue, PendingJob
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.rooms.process import PendingCallbacks, RoomProcess
 from cluster.rooms.quarantine import FailureCounts, quarantine_message
+from cluster.rooms.reconcile import Resolution
 from cluster.rooms.runner import RoomRunner
 from cluster.values.receipts import Receipts
 from cluster.values.room_jobs import (
@@ -71,24 +70,10 @@ class UserRooms:
         states: tuple[bytes, ...],
         on_result: Callable[[JobResult], None],
     ) -> None:
-        """Merge several states of a user-defined room, and pass the result to `on_result`. If the
-        room's own `merge` method fails, the default merge rule is used.
-        """
+        """Merge several states of a user-defined room, and pass the result to `on_result`."""
         limit = max(self._runner.config.state_bytes_max, sum(map(len, states)))
         job = RoomJob(behaviour.name, "merge", CallbackContext(0, room, ""), states, limit)
-
-        def finish(job: RoomJob, result: JobResult) -> None:
-            if result.failure is None or job.callback == "default-merge":
-                on_result(result)
-                return
-            self.failures.record_failure(room, result, self._out.now)
-            self.jobs.queue_warning(
-                f"the states of {room} are combined with the default merge: {result.detail}"
-            )
-            fallback = replace(job, callback="default-merge")
-            self.jobs.submit(PendingJob(behaviour, lambda: fallback, finish))
-
-        self.jobs.submit(PendingJob(behaviour, lambda: job, finish))
+        self.jobs.submit(PendingJob(behaviour, lambda: job, lambda _job, result: on_result(result)))
 
     def quarantine(
         self, room: str, record: Checkpoint, context: Context, receipts: Receipts = ()
@@ -99,6 +84,14 @@ class UserRooms:
         self._out.emit(RoomExited(room, record.token, "failed", record.reason))
         self.jobs.queue_warning(quarantine_message(room, record.reason))
         self._runner.store_failure_record(room, record, context, receipts)
+
+    def report_discarded(self, room: str, resolution: Resolution) -> None:
+        """Log each instance whose latest changes a room without `merge` doesn't continue with."""
+        changes = (
+            "unacknowledged changes" if resolution.acceptance else "changes without checkpoints"
+        )
+        for token in sorted({each.checkpoint.token for each in resolution.discarded}):
+            self.jobs.queue_warning(f"{room} continues without the {changes} of token {token}")
 
     def _max_state_bytes(self, durability: Durability) -> int:
         checkpointed = durability == "checkpoint"

@@ -33,6 +33,7 @@ from cluster.runtime.standard_error import STANDARD_ERROR, names_standard_error
 from cluster.values.members import MemberState
 
 if TYPE_CHECKING:
+    from cluster.node import Node
     from cluster.runtime.driver import Driver
 
 LOG: Final = logging.getLogger("masterless")
@@ -52,6 +53,8 @@ REPEAT_INTERVAL_US: Final = 60_000_000
 TOO_MANY_FILES_ERRNOS: Final = (errno.EMFILE, errno.ENFILE)
 FILES_EVERY_S: Final = 1.0
 """Seconds between checks that the process can still open a file."""
+ROOMS_EVERY_S: Final = 0.5
+"""Seconds between two entries about the rooms that a departing node still has."""
 
 _ESCAPES: Final = {
     **{code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))},
@@ -192,11 +195,32 @@ def _log_to_file(name: str, file: BoundedLogFile) -> Generator[None]:
         writer.stop()
 
 
-async def run_operator_log(driver: Driver, *, include_facts: bool) -> None:
-    """Log a warning whenever the process runs out of file descriptors, until cancelled. If `include_facts`
-    is true, also log the node's notable events.
+async def run_operator_log(driver: Driver, node: Node, *, include_facts: bool) -> None:
+    """Log a warning whenever the process runs out of file descriptors, and the progress of a leave, until
+    cancelled. If `include_facts` is true, also log the node's notable events.
     """
-    await asyncio.gather(warn_on_fd_exhaustion(), *([log_facts(driver)] if include_facts else []))
+    facts = [log_facts(driver)] if include_facts else []
+    await asyncio.gather(warn_on_fd_exhaustion(), _log_room_handoffs(node), *facts)
+
+
+async def _log_room_handoffs(node: Node) -> None:
+    logged_count = 0
+    while True:
+        await asyncio.sleep(ROOMS_EVERY_S)
+        is_departing = node.members.stopping or node.drain.is_active
+        if is_departing and logged_count != (count := len(node.rooms.hosted_rooms())):
+            logged_count = count
+            log_remaining_rooms(node, "remain to be handed over")
+
+
+def log_remaining_rooms(node: Node, condition: str) -> None:
+    """Log how many rooms a departing node still has. It is a warning if a kill would lose a state."""
+    rooms = node.rooms.hosted_rooms()
+    in_memory = sum(room.keep != "checkpoint" for room in rooms)
+    if rooms:
+        level = logging.WARNING if in_memory else logging.INFO
+        text = "rooms that %s: %d, of which %d have their state only in memory"
+        LOG.log(level, text, condition, len(rooms), in_memory)
 
 
 async def log_facts(driver: Driver) -> None:

@@ -391,10 +391,7 @@ class Replica:
         Only new writes are checked. Versions from hints, anti-entropy and transfers have already
         been accepted by a replica.
         """
-        if (
-            room_name_from_key(key) is None
-            or (record := self._records.load(partition, key)) is None
-        ):
+        if (record := self._records.load(partition, key)) is None:
             return NO_TOKEN
         return find_newer_fencing_token(record.versions, versions)
 

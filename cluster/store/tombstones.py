@@ -32,6 +32,7 @@ from typing import Final
 
 import msgspec
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from cluster.config import ReapConfig
 from cluster.effects import DiskWrite, DropRecord, PutMeta, Records
@@ -49,6 +50,7 @@ from cluster.values.versions import (
     EMPTY,
     Context,
     Record,
+    Sibling,
     Versions,
     merge,
     same_versions,
@@ -70,6 +72,10 @@ class _ReapedKey(Struct, frozen=True, array_like=True):
     context: Context
     until: int
     receipts: Receipts = ()
+    closes: tuple[Sibling, ...] = ()
+    """The tombstones that list the closes of a room. If the round fails, the context alone would
+    erase them from the other replicas, and let a closed instance continue.
+    """
 
 
 _encode: Final = msgspec.msgpack.Encoder().encode
@@ -107,16 +113,18 @@ class ReapedKeys:
         """Return the number of entries that can still be added."""
         return self._config.seals_max - len(self._entries)
 
-    def put(self, partition: int, key: bytes, context: Context, receipts: Receipts = ()) -> None:
+    def put(self, partition: int, key: bytes, deleted: Versions) -> None:
         """Add an entry in memory. The caller must persist the result of `to_disk_write` to make it durable.
 
         The entry keeps only the receipts of repeated writes, because no other write has an attempt
         that could still arrive.
         """
         until = self._out.now + self._config.tombstone_grace_us
-        repeated = {receipt.write for receipt in receipts if receipt.repeated}
-        receipts = tuple(receipt for receipt in receipts if receipt.write in repeated)
-        self._entries[partition, key] = _ReapedKey(partition, key, context, until, receipts)
+        repeated = {receipt.write for receipt in deleted.receipts if receipt.repeated}
+        receipts = tuple(receipt for receipt in deleted.receipts if receipt.write in repeated)
+        closes = tuple(sibling for sibling in deleted.siblings if sibling.content_type)
+        entry = _ReapedKey(partition, key, deleted.context, until, receipts, closes)
+        self._entries[partition, key] = entry
 
     def to_disk_write(self) -> PutMeta:
         """Return a disk write that stores all entries."""
@@ -133,9 +141,9 @@ class ReapedKeys:
         return self.last_versions(partition, key).context
 
     def last_versions(self, partition: int, key: bytes) -> Versions:
-        """Return a deleted key's context and receipts, or `EMPTY` if the key has no entry."""
+        """Return a deleted key's context, closes and receipts, or `EMPTY` if the key has no entry."""
         entry = self._entries.get((partition, key)) if self._entries else None
-        return Versions(entry.context, (), entry.receipts) if entry is not None else EMPTY
+        return Versions(entry.context, entry.closes, entry.receipts) if entry is not None else EMPTY
 
     def without_deleted_versions(self, partition: int, key: bytes, versions: Versions) -> Versions:
         """Return an incoming write without the versions that were already deleted. This keeps a
@@ -144,7 +152,11 @@ class ReapedKeys:
         The result might contain no versions.
         """
         remains = self.last_versions(partition, key)
-        return merge(versions, remains) if remains.context else versions
+        if not remains.context:
+            return versions
+        merged = merge(versions, remains)
+        is_obsolete = all(sibling in remains.siblings for sibling in merged.siblings)
+        return replace(merged, siblings=()) if is_obsolete else merged
 
 
 _ROW_BYTES = 64
@@ -371,7 +383,7 @@ class Reaper:
                     and self._reaped_keys.free_capacity() > 0
                 ):
                     stored = versions if record is None else merge(record.versions, versions)
-                    self._reaped_keys.put(proposal.partition, key, stored.context, stored.receipts)
+                    self._reaped_keys.put(proposal.partition, key, stored)
                     agreed.append(index)
         answer = ReapAnswer(proposal.number, tuple(agreed), tuple(mismatched))
         if not agreed:

@@ -34,7 +34,7 @@ REMINDER_US_MAX: Final = 100 * 365 * 86_400 * SECOND
 DETAIL_CHARS_MAX: Final = 200
 RESULT_BYTES_MAX: Final = 48 * 1_048_576
 
-Callback = Literal["init", "awake", "call", "cast", "info", "merge", "default-merge"]
+Callback = Literal["init", "awake", "call", "cast", "info", "merge"]
 JobFailure = Literal["rejected", "too-large", "crashed", "timeout", "fatal"]
 """`rejected` is an `UnknownMessageError`, and `too-large` is a state above its limit. After
 `timeout` the worker is still usable. After `fatal` it is not, and it is replaced."""

@@ -13,6 +13,9 @@ One process issues rising token numbers for a name. If an opening is closed, the
 the same process also preceded that close, so a list of closes needs only one entry for each process.
 A room that is created without knowledge of a close has a new opening, and survives that close.
 
+Two attempts of one `open` request can each create the room, if the first reply is lost. Both states then
+have a further opening, which is derived from the identity of the request, so that one close ends both.
+
 Releases before 0.15 store no lineage. The token of such a checkpoint serves as its opening.
 """
 
@@ -50,6 +53,11 @@ Openings = Annotated[tuple[Opening, ...], Meta(max_length=64)]
 
 def make_opening(token_number: int, node: str, epoch: int) -> Opening:
     return Opening(token_number, blake2b(f"{node}.{epoch}".encode(), digest_size=5).hexdigest())
+
+
+def opening_of_request(write_id: bytes) -> Opening:
+    """Return the opening that all attempts of a request share. A full list of closes drops it first."""
+    return Opening(0, blake2b(write_id, digest_size=5).hexdigest())
 
 
 def join_closes(*lists: Openings) -> Openings:

@@ -547,7 +547,7 @@ class RoomRow(Struct, frozen=True, array_like=True):
     blocked: bool = False
     """Whether the room can't acknowledge changes because too few replicas are reachable."""
     error: str = ""
-    """The code with which calls are rejected: `given up`, `unknown behaviour`, `no worker` or empty."""
+    """The code with which calls are rejected: `given up`, `diverged`, `unknown behaviour`, `no worker` or empty."""
     detail: str = ""
     """Human-readable explanation of `error`."""
 
@@ -573,6 +573,11 @@ class RoomCode(Struct, frozen=True, array_like=True, gc=False):
     """Reason that the node can't start a worker for user-defined rooms, or an empty string if it
     can.
     """
+    diverged: tuple[str, ...] = ()
+    """The first few rooms that are stopped with states that can't be merged."""
+    diverged_count: int = 0
+    moving_count: int = 0
+    """Number of running rooms that still have to move, or to store their state on new replicas."""
 
 
 class RoomCounts(Struct, frozen=True, array_like=True, gc=False):

@@ -714,7 +714,8 @@ paths:
       - name: act
         in: query
         required: false
-        description: 'The action to perform (default: `call`).'
+        description: 'The action to perform (default: `call`). For [a diverged room](../applications/rooms.md#resolve-a-diverged-room),
+          `states` lists the states, and `resolve` continues with the state whose ID is the body.'
         schema:
           type: string
           enum:
@@ -722,6 +723,8 @@ paths:
           - cast
           - open
           - close
+          - states
+          - resolve
       - name: behaviour
         in: query
         required: false
@@ -764,14 +767,15 @@ paths:
         schema:
           type: string
       requestBody:
-        description: The request body is the message, which can be up to 16 KiB. It must be empty for `act=close`.
+        description: The request body is the message, which can be up to 16 KiB. It must be empty for `act=close`
+          and `act=states`.
         content:
           '*/*': {}
         required: false
       responses:
         '200':
-          description: For a call, the body is the room's reply. For other actions, the room was already open or
-            has been closed, and the body is a `RoomResult`.
+          description: For a call, the body is the room's reply, and for `states` it is the list of states. For
+            other actions, the room was already open or has been closed or resolved, and the body is a `RoomResult`.
           headers:
             X-Masterless-Room-Node:
               $ref: '#/components/headers/X-Masterless-Room-Node'
@@ -815,7 +819,8 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '409':
-          description: 'The request failed. Error codes: `given up`, `no rooms`, `context too long`, `too many siblings`.'
+          description: 'The request failed. Error codes: `given up`, `diverged`, `not diverged`, `no such state`,
+            `no rooms`, `context too long`, `too many siblings`.'
           content:
             application/json:
               schema:
@@ -906,7 +911,8 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '409':
-          description: 'The request failed. Error codes: `given up`, `no rooms`, `context too long`, `too many siblings`.'
+          description: 'The request failed. Error codes: `given up`, `diverged`, `no rooms`, `context too long`,
+            `too many siblings`.'
           content:
             application/json:
               schema:
@@ -2174,6 +2180,9 @@ x-error-codes:
   crashed: The room's code failed while it handled the message, so the room's state is unchanged.
   damaged: The stored state of the room can't be decoded.
   defect: The node encountered an internal error and wrote the details to its log.
+  diverged: The room is stopped, because it has several states that can't be merged.
+  not diverged: The room has one state, so there is nothing to list or resolve.
+  no such state: The diverged room has no state with this ID, or its states have changed since they were listed.
   does not fit: The write doesn't match the type of the stored value, or it would exceed the size limit of a CRDT.
   elsewhere: The room runs on a different node. Nodes use this code to redirect each other.
   empty key: The path doesn't contain a key.

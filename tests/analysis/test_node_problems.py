@@ -51,6 +51,7 @@ REPORTS = {
     "founder-without-vote": {"voting": replace(VOTER, role="damaged")},
     "room-worker-fails": {"room_code": RoomCode(worker_error="SyntaxError")},
     "room-kind-missing": {"room_code": RoomCode(unrunnable_count=1)},
+    "room-diverged": {"room_code": RoomCode(diverged_count=1)},
     "room-quarantined": {"room_code": RoomCode(quarantined_count=1)},
     "partial-link": {"path_problems": (PathProblem(N2, "tcp-blocked", 120 * SECOND, 99),)},
     "peer-restarts": {"repeated_restarts": (RepeatedRestarts(N2, 3, 60 * SECOND),)},

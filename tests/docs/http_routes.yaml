@@ -15,7 +15,7 @@ parameters:
   partition: {in: query, text: "The partition at which the page starts, from `next` (default: 0)."}
   after: {in: query, text: "The key after which the page starts, from `next`."}
   type: {in: query, required: true, values: crdt, text: The CRDT type of the value.}
-  act: {in: query, values: act, text: "The action to perform (default: `call`)."}
+  act: {in: query, values: act, text: "The action to perform (default: `call`). For [a diverged room](../applications/rooms.md#resolve-a-diverged-room), `states` lists the states, and `resolve` continues with the state whose ID is the body."}
   behaviour: {in: query, text: "The room type, for `act=open` only (default: `quiz`)."}
   keep: {in: query, values: keep, text: "The durability of the room's state, for `act=open` only (default: `checkpoint`). With `memory`, a crash loses the state. With `heir`, the state survives a crash of the room. With `checkpoint`, it also survives the failure of the node."}
   again: {in: query, values: ["0", "1"], text: "The value 1 marks the message as idempotent, so the node retries it if the outcome is unknown."}
@@ -114,22 +114,22 @@ operations:
     summary: Open, call or close a room.
     text: The node forwards the request to the node that runs the room. A `call` waits for the room's reply, and a `cast` doesn't wait.
     parameters: [room, act, behaviour, keep, again, X-Masterless-Write-Id, X-Masterless-Repeat]
-    body: {text: "The request body is the message, which can be up to 16 KiB. It must be empty for `act=close`.", media: "*/*", optional: true}
+    body: {text: "The request body is the message, which can be up to 16 KiB. It must be empty for `act=close` and `act=states`.", media: "*/*", optional: true}
     responses:
       200:
-        text: For a call, the body is the room's reply. For other actions, the room was already open or has been closed, and the body is a `RoomResult`.
+        text: For a call, the body is the room's reply, and for `states` it is the list of states. For other actions, the room was already open or has been closed or resolved, and the body is a `RoomResult`.
         media: "*/*"
         headers: &room_headers [X-Masterless-Room-Node, X-Masterless-Room-Token]
       201: {text: The room was created., schema: RoomResult, headers: *room_headers}
       202: {text: The cast was accepted., schema: RoomResult, headers: *room_headers}
-    errors: [bad room name, bad act, bad behaviour, bad keep, bad number, bad message, not understood, unknown behaviour, no such room, given up, no rooms, context too long, too many siblings, message too long, room full, crashed, damaged, mailbox full, no home, no master, no quorum, no worker, not known, not started, overload, too many hints, too many rooms, leaving, rejoining, stopped, wrong options, unknown]
+    errors: [bad room name, bad act, bad behaviour, bad keep, bad number, bad message, not understood, unknown behaviour, no such room, given up, diverged, not diverged, no such state, no rooms, context too long, too many siblings, message too long, room full, crashed, damaged, mailbox full, no home, no master, no quorum, no worker, not known, not started, overload, too many hints, too many rooms, leaving, rejoining, stopped, wrong options, unknown]
   DELETE /rooms/NAME:
     id: closeRoom
     summary: Close a room and delete its state.
     parameters: [room, X-Masterless-Write-Id, X-Masterless-Repeat]
     responses:
       200: {text: The room was closed., schema: RoomResult, headers: *room_headers}
-    errors: [bad room name, bad message, no such room, unknown behaviour, given up, no rooms, context too long, too many siblings, crashed, damaged, mailbox full, no home, no master, no quorum, no worker, not known, not started, overload, too many hints, too many rooms, leaving, rejoining, stopped, wrong options, unknown]
+    errors: [bad room name, bad message, no such room, unknown behaviour, given up, diverged, no rooms, context too long, too many siblings, crashed, damaged, mailbox full, no home, no master, no quorum, no worker, not known, not started, overload, too many hints, too many rooms, leaving, rejoining, stopped, wrong options, unknown]
   GET /rooms/NAME/feed:
     id: subscribeToRoom
     summary: Subscribe to the events that a room publishes.

@@ -10,16 +10,15 @@ import yaml
 
 from cluster.api.http import Route
 from cluster.api.routes_kv import QUORUM_MAX
-from cluster.api.routes_rooms import Act
 from cluster.api.server import ROUTES
 from cluster.values.crdt import TYPES
-from cluster.values.rooms import Durability
+from cluster.values.rooms import Durability, RoomAct
 from cluster.version import VERSION
 from tests.docs.http_errors import ERRORS
 from tests.docs.markdown import code_list
 
 TEXT = yaml.safe_load(Path(__file__).with_name("http_routes.yaml").read_text("utf-8"))
-ENUMS = {"crdt": list(TYPES), "act": list(get_args(Act)), "keep": list(get_args(Durability))}
+ENUMS = {"crdt": list(TYPES), "act": list(get_args(RoomAct)), "keep": list(get_args(Durability))}
 JSON = "application/json"
 Json = dict[str, Any]
 

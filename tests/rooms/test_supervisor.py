@@ -10,19 +10,14 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, RoomsConfig
 from cluster.rooms.supervisor import (
-    CrashedRoomStates,
     Escalate,
     GiveUp,
-    PreCrashState,
     Restart,
     Supervisor,
     SupervisorDecision,
 )
-from cluster.values.members import NodeId
-from cluster.values.rooms import Token
 
 CONFIG = RoomsConfig()
-FIRST, SECOND_LIFE = Token(1, NodeId("n1"), 1), Token(2, NodeId("n1"), 1)
 
 
 def crashes(
@@ -158,39 +153,3 @@ def test_supervisor_gives_up_only_on_the_room_with_the_most_crashes(
             crashed = [r for _, r in lately]
             assert crashed.count(room) == max(crashed.count(r) for r in crashed)
             lately = [(at, r) for at, r in lately if r != room]
-
-
-def test_heir_returns_the_state_of_a_crashed_process_once() -> None:
-    crashed_states = CrashedRoomStates[str](CONFIG)
-    assert crashed_states.take_state("room-7") is None
-    assert crashed_states.try_store_state("room-7", FIRST, "state")
-    assert crashed_states.take_state("room-7") == PreCrashState(FIRST, "state")
-    assert crashed_states.take_state("room-7") is None
-
-
-def test_heir_rejects_state_from_an_earlier_process() -> None:
-    crashed_states = CrashedRoomStates[str](CONFIG)
-    assert crashed_states.try_store_state("room-7", SECOND_LIFE, "later")
-    assert not crashed_states.try_store_state("room-7", FIRST, "earlier")
-    assert crashed_states.try_store_state("room-7", SECOND_LIFE, "same process, crashed again")
-    assert crashed_states.take_state("room-7") == PreCrashState(
-        SECOND_LIFE, "same process, crashed again"
-    )
-
-
-def test_heir_forgets_a_room_that_has_moved() -> None:
-    crashed_states = CrashedRoomStates[str](CONFIG)
-    crashed_states.try_store_state("room-7", FIRST, "state")
-    crashed_states.forget("room-7")
-    crashed_states.forget("room-8")
-    assert crashed_states.take_state("room-7") is None
-    assert len(crashed_states) == 0
-
-
-def test_heir_capacity_equals_the_room_limit() -> None:
-    crashed_states = CrashedRoomStates[str](replace(CONFIG, rooms_max=2))
-    assert crashed_states.try_store_state("a", FIRST, "a")
-    assert crashed_states.try_store_state("b", FIRST, "b")
-    assert not crashed_states.try_store_state("c", FIRST, "c")
-    assert crashed_states.try_store_state("a", SECOND_LIFE, "a again")
-    assert len(crashed_states) == 2

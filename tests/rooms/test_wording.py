@@ -64,8 +64,8 @@ def json_room_messages() -> Iterator[str]:
     faulty = JsonBehaviour(Faulty(), log_crash=reports.append)
     for message in (b'"event"', b'"inf"', b'"date"', b'"key"'):
         yield error_text(CrashError, faulty.handle_call, b"{}", message, MOMENT)
-    faulty.merge(b"{}", b'{"a":1}')
-    yield from (reports[0], reports[-1])
+    yield reports[0]
+    yield error_text(CrashError, faulty.merge, b"{}", b'{"a":1}')
     yield error_text(UnknownMessageError, faulty.handle_call, b"{}", b"{", MOMENT)
     yield error_text(UnknownMessageError, JsonBehaviour(Empty()).handle_call, b"{}", b"1", MOMENT)
     slow = JsonBehaviour(Empty(), time_out)

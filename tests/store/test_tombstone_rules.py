@@ -159,7 +159,7 @@ def test_member_confirms_the_same_versions_or_no_record():
         pytest.param(lambda node: node.store(DELETED, hint_for=C), id="hint"),
         pytest.param(lambda node: node.ask(GetRequest(KEY)), id="open-operation"),
         pytest.param(lambda node: node.mark(D, DEAD), id="unlisted-member"),
-        pytest.param(lambda node: node.core.reaped_keys.put(0, KEY2, OLD.context), id="full-list"),
+        pytest.param(lambda node: node.core.reaped_keys.put(0, KEY2, OLD), id="full-list"),
     ],
 )
 def test_member_does_not_confirm_while_an_old_version_could_return(obstacle):
@@ -221,5 +221,15 @@ def test_reaped_key_keeps_only_the_receipts_of_repeated_writes():
     reaped = ScriptedNode().core.reaped_keys
     single = issue_receipt((), derive_write_id(1), ("writer", 1), START)
     repeated = issue_receipt((), derive_write_id(2).for_retry(1), ("writer", 2), START)
-    reaped.put(0, KEY, DELETED.context, (single, repeated))
+    reaped.put(0, KEY, replace(DELETED, receipts=(single, repeated)))
     assert reaped.last_versions(0, KEY).receipts == (repeated,)
+
+
+def test_confirmation_of_a_failed_round_does_not_erase_the_close_of_a_room():
+    closed = replace(DELETED, siblings=(replace(DELETED.siblings[0], content_type="closed-room"),))
+    node = ScriptedNode(members=OWNERS)
+    assert vote(node, ReapAsk(7, 0, OWNERS, ((KEY, closed),))).agreed == (0,)
+    node.store(OLD)
+    assert node.stored() == EMPTY
+    node.store(version(1, b"a checkpoint of an instance that has missed the close", "other"))
+    assert closed.siblings[0] in node.stored().siblings

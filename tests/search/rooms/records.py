@@ -10,7 +10,7 @@ from cluster.effects import DiskWrite, DropRecord, PutHint, PutRecord
 from cluster.sim.disk import Disk
 from cluster.sim.simulator import Host
 from cluster.values.rooms import decode_checkpoint, room_key, room_name_from_key
-from cluster.values.versions import Context, Sibling, Versions
+from cluster.values.versions import Context, Sibling
 from tests.search.rooms.ledger import entries_of, openings_in
 from tests.search.steps import Step
 
@@ -47,8 +47,6 @@ class StoredRooms:
         """The nodes that have had each entry on disk."""
         self.unaware_holders: dict[str, set[str]] = defaultdict(set)
         """The holders that stored the entry before they stored a close of the entry's room."""
-        self._created_twice: set[str] = set()
-        """The openings that stand for two rooms, of which a close might end only one."""
         self.hinted_keys: set[bytes] = set()
         """The keys for which a node has stored a write in place of an owner."""
         history.world.on_effect[PutHint].append(lambda _step, hint: self.hinted_keys.add(hint.key))
@@ -67,22 +65,10 @@ class StoredRooms:
             dot = sibling.actor, sibling.counter
             if sibling.value is not None:
                 if dot not in self._checkpoints[room]:
-                    entries = _read_checkpoint(sibling)
-                    claim = step.host.node.rooms.claims.open.get(room)
-                    if claim is not None and claim.reason == "opened":
-                        self._note_second_creation(room, entries, versions)
-                    self._checkpoints[room][dot] = entries
+                    self._checkpoints[room][dot] = _read_checkpoint(sibling)
             elif all(known.dot != dot for known in self.tombstones[room]):
                 openings = self._openings_replaced(room, versions.context, live)
                 self.tombstones[room].append(Tombstone(dot, self._history.world.now, openings, {}))
-
-    def _note_second_creation(self, room: str, entries: frozenset[str], versions: Versions) -> None:
-        """Detect that two attempts of an `open` have each created a room, unaware of each other."""
-        for opening in openings_in(entries):
-            earlier = [dot for dot, known in self._checkpoints[room].items() if opening in known]
-            has_read = any(_covers(versions.context, dot) for dot in earlier)
-            if earlier and (not has_read or len(versions.siblings) > 1):
-                self._created_twice.add(opening)
 
     def _openings_replaced(self, room: str, context: Context, live: set[Dot]) -> frozenset[str]:
         openings: set[str] = set()
@@ -124,16 +110,17 @@ class StoredRooms:
             for each in self.tombstones[room]
             if _covers(context, each.dot) and each.holders[host.name] <= since
         )
-        return set().union(*(each.openings for each in deletes)) - self._created_twice
+        return set().union(*(each.openings for each in deletes))
 
     def closed_on_quorum(self, room: str) -> set[str]:
         """Return the openings whose close has been on a write quorum of disks."""
         quorum = self._history.write_quorum
         deletes = (each for each in self.tombstones[room] if len(each.holders) >= quorum)
-        return set().union(*(each.openings for each in deletes)) - self._created_twice
+        return set().union(*(each.openings for each in deletes))
 
 
 def _read_checkpoint(sibling: Sibling) -> frozenset[str]:
     checkpoint = decode_checkpoint(sibling)
-    opening = json.loads(checkpoint.argument)["name"]
-    return entries_of(checkpoint.state) | {opening}
+    states = checkpoint.states or (checkpoint,)
+    openings = {json.loads(each.argument)["name"] for each in states}
+    return frozenset(openings).union(*(entries_of(each.state) for each in states))

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import argparse
 import os
+import shlex
 import sys
 from typing import TYPE_CHECKING, Any, Final
 
 from cluster.errors import ExitStatus
-from tui.cli.argument_types import parse_room_name, read_standard_input
+from tui.cli.argument_types import address_to_type, parse_room_name, read_standard_input
 from tui.cli.default_address import add_optional_address
 from tui.cli.errors import (
     EXIT_FAILURE,
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
 
 ROOMS_END: Final = """\
 The exit status is 1 if a room is running on more than one node, was stopped after too many crashes,
-or is waiting for unreachable replicas. It is also 1 if a node did not respond or is marked as dead, because
+has diverged, or is waiting for unreachable replicas. It is also 1 if a node did not respond or is marked as dead, because
 that node might still be running rooms behind a network split. Removed nodes are listed, but do not
 affect the exit status.
 """
@@ -48,20 +49,24 @@ examples (for the built-in quiz room):
   %(prog)s 7500 friday call '{"crash": {}}'  # crash and restart the room
   %(prog)s 7500 friday close                 # close it and delete its state
 
+A room whose states cannot be merged is stopped until you choose one of them:
+  %(prog)s 7500 friday states                # print the states and their IDs
+  %(prog)s 7500 friday resolve ID            # keep that state, discard the rest
+
 You can send the request to any node, which forwards it to the room. The reply is
 printed on standard output, and the name of the room's node on standard error.
 
 The exit status is 1 if the room is not open, is unreachable, crashed while
-handling the message, or was stopped after too many crashes. The error message
-states whether the message was processed. The exit status is 2 if the room
-rejects the message as invalid, and 3 if no node responds.
+handling the message, or is stopped. The error message states whether the
+message was processed. The exit status is 2 if the room rejects the message as
+invalid, and 3 if no node responds.
 """
 
 SCORES: Final = '{"scores": {}}'
 CALL_TIMEOUT_S: Final = 8.0
 """Request timeout in seconds. A node can wait five seconds for a room that is moving."""
 CLOSED: Final = (404, 409)
-"""HTTP statuses for a valid request to a room that isn't open or has crashed too often."""
+"""HTTP statuses for a valid request to a room that isn't open or is stopped."""
 RETRY_DELAY_S: Final = 0.5
 """Seconds to wait before rechecking an apparent duplicate room, which might only have moved."""
 
@@ -90,14 +95,14 @@ def add_room_commands(commands: Commands) -> None:
     add(
         "act",
         nargs="?",
-        choices=("open", "call", "cast", "close"),
-        help="Action to perform. 'call' sends a message and waits for the reply, and 'cast' sends it without waiting (default: call)",
+        choices=("open", "call", "cast", "close", "states", "resolve"),
+        help="Action to perform. 'call' sends a message and waits for the reply, and 'cast' sends it without waiting. 'states' and 'resolve' are for a diverged room (default: call)",
     )
     add(
         "message",
         nargs="?",
         metavar="MESSAGE",
-        help="Message as JSON, or - to read it from standard input (default for call: request the quiz scores)",
+        help="Message as JSON, or - to read it from standard input. For resolve, the ID of a state (default for call: request the quiz scores)",
     )
     add(
         "--keep",
@@ -112,7 +117,7 @@ def add_room_commands(commands: Commands) -> None:
     )
     command.add_flag("--json", "Print the reply and the name of the room's node as JSON")
     command.limit_options(
-        ["--idempotent"], "to call and cast", lambda args: args.act not in ("open", "close")
+        ["--idempotent"], "to call and cast", lambda args: args.act in (None, "call", "cast")
     )
 
 
@@ -155,7 +160,7 @@ def room_command(args: argparse.Namespace) -> ExitStatus:
     """
     from cluster.client.errors import RequestError
     from cluster.client.results import ROOM_TOKEN_HEADER
-    from tui.cli.text.rooms import RoomReply, format_reply_outcome, reply_json
+    from tui.cli.text.rooms import RoomReply, format_reply_outcome, reply_json, states_text
 
     act, message = _parse_action_and_message(args)
     with connect(args.address, CALL_TIMEOUT_S) as client:
@@ -174,6 +179,10 @@ def room_command(args: argparse.Namespace) -> ExitStatus:
     report = RoomReply(args.name, act, status, result.node, token, body)
     if args.json:
         return print_result(reply_json(report))
+    if act == "states":
+        print_result(states_text(result.value))
+        warn(f"To continue with one state and discard the others, run: {_resolve_command(args)}")
+        return EXIT_OK
     if act == "call":
         reply = strip_control_bytes(body) if sys.stdout.isatty() else body
         with ignore_broken_pipe():
@@ -183,6 +192,12 @@ def room_command(args: argparse.Namespace) -> ExitStatus:
     return EXIT_OK
 
 
+def _resolve_command(args: argparse.Namespace) -> str:
+    separator = ("--",) if args.name.startswith("-") else ()
+    words = (*separator, address_to_type(args.address), args.name, "resolve", "ID")
+    return f"{args.prog} room {shlex.join(words)}"
+
+
 def _parse_action_and_message(args: argparse.Namespace) -> tuple[str, bytes]:
     """Return the action and the message. Raises `CommandError` if the arguments conflict."""
     act, message = args.act or "call", args.message
@@ -190,8 +205,10 @@ def _parse_action_and_message(args: argparse.Namespace) -> tuple[str, bytes]:
         raise OptionError(
             """a JSON message is required, for example '{"cheer": {"player": "ada"}}'"""
         )
-    if message is not None and act == "close":
-        raise OptionError("the close action does not accept a message")
+    if message is None and act == "resolve":
+        raise OptionError("the resolve action requires the ID of a state, which `states` prints")
+    if message is not None and act in ("close", "states"):
+        raise OptionError(f"the {act} action does not accept a message")
     if act != "open" and (args.keep or args.behaviour):
         raise OptionError("--keep and --behaviour can be used only with the open action")
     if message is None:
@@ -206,5 +223,9 @@ def _send_room_request(
         return client.open_room(args.name, args.behaviour or None, message, keep=args.keep)
     if action == "close":
         return client.close_room(args.name)
+    if action == "states":
+        return client.room_states(args.name)
+    if action == "resolve":
+        return client.resolve_room(args.name, message.decode(errors="replace"))
     send = client.cast_room if action == "cast" else client.call_room
     return send(args.name, message, idempotent=args.idempotent)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from typing import Any
 
 import msgspec
 from msgspec import Struct
@@ -18,6 +19,7 @@ from cluster.input_limits import parse_json
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
 from cluster.values.room_jobs import escape_unprintable
+from cluster.values.rooms import DIVERGED
 from tui.cli.text.layout import format_table
 from tui.view.format import counted, joined, with_verb
 
@@ -57,8 +59,8 @@ class RoomsReport(Struct, frozen=True):
     twice: list[str]
     """Rooms that two processes are serving at the same time."""
     failed: list[str]
-    """Rooms that their supervisor stopped restarting. They stay failed until a client opens them
-    again.
+    """Rooms that their supervisor stopped restarting, or that have diverged. They stay failed until
+    a client opens or resolves them.
     """
     blocked: list[str]
     """Rooms that cannot acknowledge changes, because their node cannot reach enough replicas."""
@@ -201,11 +203,16 @@ def _format_summary(
     parts: list[str] = []
     if duplicates:
         parts.append(f"{_format_room_names_with_verb(duplicates, 'runs', 'run')} on MULTIPLE nodes")
-    if failed:
-        is_user_defined = any(row.detail for row in listing.rooms if row.state == "failed")
+    diverged = [row.room for row in listing.rooms if row.error == DIVERGED]
+    if diverged:
+        parts.append(
+            f"{_format_room_names_with_verb(diverged, 'is', 'are')} stopped with several states"
+        )
+    if crashed := [name for name in failed if name not in diverged]:
+        is_user_defined = any(row.detail for row in listing.rooms if row.room in crashed)
         verb = "quarantined" if is_user_defined else "stopped"
         parts.append(
-            f"{_format_room_names_with_verb(failed, 'was', 'were')} {verb} after too many crashes"
+            f"{_format_room_names_with_verb(crashed, 'was', 'were')} {verb} after too many crashes"
         )
     if unrunnable:
         parts.append(f"{_format_room_names_with_verb(unrunnable, 'cannot', 'cannot')} run")
@@ -301,6 +308,7 @@ class RoomReply(Struct, frozen=True):
 def reply_json(reply: RoomReply) -> str:
     """Format a room's response as JSON. Scripts depend on the field names."""
     body = _json_or_text(reply.body)
+    has_reply = reply.act in ("call", "states") and reply.status == 200
     return json.dumps(
         {
             "room": reply.room,
@@ -308,9 +316,18 @@ def reply_json(reply: RoomReply) -> str:
             "status": reply.status,
             "node": reply.node,
             "token": _json_or_text(reply.token.encode()) or None,
-            "reply" if reply.act == "call" and reply.status == 200 else "answer": body,
+            "reply" if has_reply else "answer": body,
         }
     )
+
+
+def states_text(listing: dict[str, Any]) -> list[str]:
+    """Format the states of a diverged room, each with its identifier."""
+    lines = [f"{listing['room']} is stopped, because {listing['reason']}."]
+    for row in listing["states"]:
+        state = json.dumps(row["state"], ensure_ascii=False)
+        lines.append(f"{row['id']}  {row['behaviour']}  {state}")
+    return [escape_unprintable(line) for line in lines]
 
 
 def _json_or_text(body: bytes) -> object:
@@ -331,6 +348,7 @@ def format_reply_outcome(reply: RoomReply) -> str:
         "close": "was closed and its state was deleted",
         "cast": "was sent the message; a cast returns no result",
         "call": "replied",
+        "resolve": "continues with the chosen state",
     }[reply.act]
     return f"{reply.room} on {reply.node} {outcome} (token {token})"
 
@@ -340,5 +358,5 @@ def _describe_room_open_result(reply: RoomReply) -> str:
         return "is open"
     body = _json_or_text(reply.body)
     if isinstance(body, dict) and body.get("revived"):
-        return "was restarted after it had crashed too often"
+        return "was stopped, and is running again"
     return "was already open"

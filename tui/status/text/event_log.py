@@ -231,7 +231,7 @@ def describe_room_burst(burst: RoomEventBurst) -> Phrase:
         "crashed": f"reported crashes of {rooms}",
         "restarted": f"restarted {rooms} after crashes",
         "escalated": "reported supervisors that restarted all their rooms or failed",
-        "failed": f"stopped restarting {rooms} after repeated crashes",
+        "failed": f"keeps {rooms} stopped for an operator",
         "won": f"merged {rooms} that also ran on {others}",
         "lost": f"stopped duplicates of {rooms} after a merge on {others}",
         "fenced": f"is fenced off from {rooms}: {others or 'other nodes'} {holds} newer tokens",

@@ -1,4 +1,4 @@
-"""Health checks for room code: the `--rooms` file, the worker process and quarantined rooms.
+"""Health checks for room code: the `--rooms` file, the worker process and stopped rooms.
 
 Nodes of earlier releases don't report their room code, and are left out.
 """
@@ -32,6 +32,7 @@ def check_room_code(assessment: Assessment) -> list[Finding]:
     if not reports:
         return []
     return drop_none(
+        _diverged_rooms_alarm(assessment, reports),
         _worker_failure_alarm(reports),
         _missing_room_kind_alarm(reports),
         _quarantined_rooms_alarm(assessment, reports),
@@ -118,6 +119,29 @@ def _quarantined_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -
         "restart the nodes one at a time, and open the room again",
         short_text=f"{subject} quarantined on {joined(names, SHORT_NAMES_MAX)}",
         short_step=f"{command} shows the error",
+        link_screen="rooms",
+    )
+
+
+def _diverged_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -> Finding | None:
+    affected = {name: code for name, code in reports.items() if code.diverged_count}
+    if not affected:
+        return None
+    rooms = sorted({room for code in affected.values() for room in code.diverged})
+    count = sum(code.diverged_count for code in affected.values())
+    address = any_address(assessment.view, assessment.now)
+    list_states = own_command("room", operands=(address, rooms[0], "states"))
+    resolve = own_command("room", operands=(address, rooms[0], "resolve", "ID"))
+    subject = f"{'Room' if count == 1 else 'Rooms'} {_format_example_names(rooms, count)}"
+    return build_alarm(
+        "application-stopped",
+        "room-diverged",
+        sorted_nodes(affected),
+        impact=f"{subject} {'rejects' if count == 1 else 'reject'} every call",
+        cause=f"{'it has' if count == 1 else 'each has'} several states that cannot be merged",
+        next_step=f"read the states with {list_states}, and continue with one of them with {resolve}",
+        short_text=f"{subject} {'is' if count == 1 else 'are'} stopped with several states",
+        short_step=f"{list_states} lists them",
         link_screen="rooms",
     )
 
