@@ -38,8 +38,8 @@ MERGE_STALLS_MAX: Final = 3
 
 
 def refusal_for_diverged_room(room: str, reason: str) -> Refusal:
-    steps = "List its states with the `states` action, and choose one with `resolve`"
-    detail = f"not applied: {room} is stopped. {steps}. Cause: {reason}"
+    steps = "See the `states` action, or open it again if `merge` has changed"
+    detail = f"not applied: {room} has diverged. {steps}. Cause: {reason}"
     return Refusal(409, DIVERGED, detail[:DETAIL_CHARS_MAX])
 
 

@@ -195,32 +195,50 @@ def _log_to_file(name: str, file: BoundedLogFile) -> Generator[None]:
         writer.stop()
 
 
-async def run_operator_log(driver: Driver, node: Node, *, include_facts: bool) -> None:
-    """Log a warning whenever the process runs out of file descriptors, and the progress of a leave, until
-    cancelled. If `include_facts` is true, also log the node's notable events.
+async def run_operator_log(driver: Driver, *, include_facts: bool) -> None:
+    """Log a warning whenever the process runs out of file descriptors, until cancelled. If `include_facts`
+    is true, also log the node's notable events.
     """
-    facts = [log_facts(driver)] if include_facts else []
-    await asyncio.gather(warn_on_fd_exhaustion(), _log_room_handoffs(node), *facts)
+    await asyncio.gather(warn_on_fd_exhaustion(), *([log_facts(driver)] if include_facts else []))
 
 
-async def _log_room_handoffs(node: Node) -> None:
-    logged_count = 0
-    while True:
-        await asyncio.sleep(ROOMS_EVERY_S)
-        is_departing = node.members.stopping or node.drain.is_active
-        if is_departing and logged_count != (count := len(node.rooms.hosted_rooms())):
-            logged_count = count
-            log_remaining_rooms(node, "remain to be handed over")
+class RoomHandoffLog:
+    """Logs how many rooms a departing node still has. It warns if a kill would lose a state."""
 
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self._count = 0
+        self._level = logging.INFO
 
-def log_remaining_rooms(node: Node, condition: str) -> None:
-    """Log how many rooms a departing node still has. It is a warning if a kill would lose a state."""
-    rooms = node.rooms.hosted_rooms()
-    in_memory = sum(room.keep != "checkpoint" for room in rooms)
-    if rooms:
-        level = logging.WARNING if in_memory else logging.INFO
-        text = "rooms that %s: %d, of which %d have their state only in memory"
-        LOG.log(level, text, condition, len(rooms), in_memory)
+    async def run(self) -> None:
+        """Log the progress of a stop, a leave or a drain, until cancelled."""
+        while True:
+            await asyncio.sleep(ROOMS_EVERY_S)
+            if self._node.members.stopping or self._node.drain.is_active:
+                self.log_progress()
+
+    def log_progress(self) -> None:
+        rooms = self._node.rooms.hosted_rooms()
+        if len(rooms) == self._count:
+            return
+        self._count = len(rooms)
+        if in_memory := sum(room.keep != "checkpoint" for room in rooms):
+            self._level = logging.WARNING
+        if rooms:
+            text = "rooms that remain to be handed over: %d, of which %d have their state only in memory"
+            LOG.log(self._level, text, len(rooms), in_memory)
+        else:
+            LOG.log(self._level, "no room remains on this node")
+
+    def log_outcome(self) -> None:
+        """Log what has become of the rooms of a node that is exiting."""
+        rooms = self._node.rooms.hosted_rooms()
+        if lost := sum(room.keep != "checkpoint" for room in rooms):
+            LOG.warning(
+                "rooms that lose their state, because no node has taken them over: %d", lost
+            )
+        else:
+            self.log_progress()
 
 
 async def log_facts(driver: Driver) -> None:

@@ -576,6 +576,11 @@ class RoomCode(Struct, frozen=True, array_like=True, gc=False):
     diverged: tuple[str, ...] = ()
     """The first few rooms that are stopped with states that can't be merged."""
     diverged_count: int = 0
+    exclusive_kinds: tuple[str, ...] = ()
+    """The kinds without `merge`, whose rooms need a majority of their replicas."""
+    blocked: tuple[str, ...] = ()
+    """The first few rooms that lack that majority."""
+    blocked_count: int = 0
     moving_count: int = 0
     """Number of running rooms that still have to move, or to store their state on new replicas."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from functools import wraps
+from functools import partial, wraps
 from typing import ClassVar, ParamSpec, Self, TypeVar, get_args
 
 from msgspec.structs import replace
@@ -144,7 +144,8 @@ class Simulation:
         running = [node for node in self.nodes if self._host(node).running]
         responses: list[Response] = []
         for node in running:
-            self._world.ask(node, SnapshotQuery(), responses.append)
+            ask = partial(self._world.ask, node, SnapshotQuery(), responses.append)
+            self._with_room_types_registered(ask)
         self._run_until(lambda: len(responses) == len(running), SNAPSHOT_WITHIN_S)
         snapshots = [response for response in responses if isinstance(response, Fact)]
         # The snapshots don't say which absent node is paused, so only kills are known faults.

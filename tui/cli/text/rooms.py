@@ -198,16 +198,14 @@ def _format_summary(
         summary += f" on {counted(len(node_names), 'node')}"
     served = {row.room for row in listing.rooms if row.state == "serving"}
     unrunnable = _find_unrunnable_rooms(listing)
-    stopped = {*failed, *unrunnable}
+    stopped = {*failed, *unrunnable, *blocked}
     waiting = len({row.room for row in listing.rooms if row.behaviour} - served - stopped)
     parts: list[str] = []
     if duplicates:
         parts.append(f"{_format_room_names_with_verb(duplicates, 'runs', 'run')} on MULTIPLE nodes")
     diverged = [row.room for row in listing.rooms if row.error == DIVERGED]
     if diverged:
-        parts.append(
-            f"{_format_room_names_with_verb(diverged, 'is', 'are')} stopped with several states"
-        )
+        parts.append(f"{_format_room_names_with_verb(diverged, 'has', 'have')} diverged")
     if crashed := [name for name in failed if name not in diverged]:
         is_user_defined = any(row.detail for row in listing.rooms if row.room in crashed)
         verb = "quarantined" if is_user_defined else "stopped"
@@ -284,6 +282,8 @@ def rooms_text(report: RoomsReport) -> list[str]:
 
 
 def _format_state(row: RoomJson) -> str:
+    if row.error == DIVERGED:
+        return DIVERGED
     state = f"{row.state} to {row.to}" if row.to else row.state
     return f"{state}, waiting for replicas" if row.blocked else state
 
@@ -323,7 +323,7 @@ def reply_json(reply: RoomReply) -> str:
 
 def states_text(listing: dict[str, Any]) -> list[str]:
     """Format the states of a diverged room, each with its identifier."""
-    lines = [f"{listing['room']} is stopped, because {listing['reason']}."]
+    lines = [f"{listing['room']} has diverged, because {listing['reason']}."]
     for row in listing["states"]:
         state = json.dumps(row["state"], ensure_ascii=False)
         lines.append(f"{row['id']}  {row['behaviour']}  {state}")

@@ -171,6 +171,8 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
     ]
     if not lines:
         lines.append([("No node runs this room.", "bad")])
+    if any(node.room_code and room.name in node.room_code.diverged for node in view.nodes.values()):
+        lines.append([("It has diverged. `status` has the steps.", "bad")])
     if (home := locate_room(view, room.name, now)) is not None:
         at_home = any(place.node == home.node for place in room.instances)
         lines.append([

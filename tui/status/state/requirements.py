@@ -8,15 +8,17 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.store.ring import partition_of
 from cluster.values.evidence import Evidence, Replica, ReplicaCondition, Requirement
 from cluster.values.findings import Finding
 from cluster.values.members import NOBODY, NodeId, natural_sort_key
 from cluster.values.observed import RingLayout, RingTerms
+from cluster.values.rooms import room_key
 from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import MemberViews
 from tui.status.state.assessment import Assessment, Partitions, assess
@@ -25,12 +27,13 @@ from tui.status.state.diagnoses import FAILED_DISK
 from tui.status.state.losses import loss_reports
 from tui.status.state.pods import with_terminations
 from tui.status.state.system import engine_info
-from tui.view.format import counted
+from tui.view.format import counted, joined
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
 from tui.view.ring_ranges import degraded_ranges
 
 _LAYOUTS: Final = IdentityCache[tuple[RingLayout, RingLayout]](8)
+_EXCLUSIVE: Final = IdentityCache[Counter[tuple[NodeId, ...]]](4)
 _VOLATILE: Final = IdentityCache[Counter[NodeId]](4)
 
 
@@ -163,6 +166,7 @@ def health_evidence(view: ClusterView, now: int) -> Evidence:
     requirements = (
         *_storage_requirements(assessment, ring, up),
         *_room_requirements(view, membership),
+        *_room_majority_requirements(view, ring, up),
         *_drain_and_transfer_requirements(up),
     )
     locations = view.observed.evidence.locations if view.observed.evidence else ()
@@ -241,9 +245,39 @@ def _room_requirements(view: ClusterView, membership: MemberViews) -> Iterator[R
     for name in membership.observers:
         if count := volatile[name]:
             subject = f"the state of {counted(count, 'room')} without checkpoints on {name}"
-            yield Requirement("data", subject, (name,))
+            note = "A crash would lose that state, but SIGTERM hands it over to a running node"
+            yield Requirement("data", subject, (name,), notes=(note,))
         if view.rooms.instance_counts.get(name, 0) > count:
             yield Requirement("data", f"the rooms on {name}", membership.observers, leader=name)
+
+
+def _room_majority_requirements(
+    view: ClusterView, ring: RingTable, up: list[NodeView]
+) -> Iterator[Requirement]:
+    """Yield a requirement for each set of replicas of the rooms without `merge`."""
+    codes = (node.room_code for node in up if node.room_code is not None)
+    kinds = frozenset(kind for code in codes for kind in code.exclusive_kinds)
+    if not kinds:
+        return
+    count_rooms = partial(_count_rooms_by_owners, view, ring, kinds)
+    running = {node.name for node in up}
+    for owners, count in _EXCLUSIVE.get(view.rooms.by_name, (ring, kinds), count_rooms).items():
+        subject = (
+            f"{counted(count, 'room')} without `merge`, stored on {joined(owners, len(owners))}"
+        )
+        usable = tuple(name for name in owners if name in running)
+        yield Requirement("data", subject, usable, len(owners) // 2 + 1)
+
+
+def _count_rooms_by_owners(
+    view: ClusterView, ring: RingTable, kinds: frozenset[str]
+) -> Counter[tuple[NodeId, ...]]:
+    counts = Counter[tuple[NodeId, ...]]()
+    for room in view.rooms.by_name.values():
+        if room.behaviour in kinds:
+            row = ring.owners[partition_of(room_key(room.name), ring.partitions)]
+            counts[tuple(ring.members[index] for index in sorted(row))] += 1
+    return counts
 
 
 def _count_in_memory_rooms(view: ClusterView) -> Counter[NodeId]:

@@ -33,6 +33,7 @@ def check_room_code(assessment: Assessment) -> list[Finding]:
         return []
     return drop_none(
         _diverged_rooms_alarm(assessment, reports),
+        _blocked_rooms_alarm(reports),
         _worker_failure_alarm(reports),
         _missing_room_kind_alarm(reports),
         _quarantined_rooms_alarm(assessment, reports),
@@ -137,11 +138,32 @@ def _diverged_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -> F
         "application-stopped",
         "room-diverged",
         sorted_nodes(affected),
-        impact=f"{subject} {'rejects' if count == 1 else 'reject'} every call",
+        impact=f"{subject} {'has' if count == 1 else 'have'} diverged, and {'rejects' if count == 1 else 'reject'} every call",
         cause=f"{'it has' if count == 1 else 'each has'} several states that cannot be merged",
-        next_step=f"read the states with {list_states}, and continue with one of them with {resolve}",
-        short_text=f"{subject} {'is' if count == 1 else 'are'} stopped with several states",
-        short_step=f"{list_states} lists them",
+        next_step=f"run {list_states} to see the cause and the states. Then either correct `merge` "
+        f"and open the room again, or keep only one state with {resolve}",
+        short_text=f"{subject} {'has' if count == 1 else 'have'} diverged",
+        short_step=f"{list_states} shows why",
+        link_screen="rooms",
+    )
+
+
+def _blocked_rooms_alarm(reports: _RoomCodeByNode) -> Finding | None:
+    affected = {name: code for name, code in reports.items() if code.blocked_count}
+    if not affected:
+        return None
+    rooms = sorted({room for code in affected.values() for room in code.blocked})
+    names, count = sorted_nodes(affected), sum(code.blocked_count for code in affected.values())
+    subject = counted(count, "room without `merge` rejects", "rooms without `merge` reject")
+    return build_alarm(
+        "application-stopped",
+        "room-lacks-majority",
+        names,
+        impact=f"{subject} calls on {joined(names)}",
+        cause=f"most replicas of {_format_example_names(rooms, count)} are unavailable there",
+        next_step="start or reconnect the absent nodes, or resolve the reported loss of data",
+        short_text=f"{subject} calls",
+        short_step="start or reconnect the absent nodes",
         link_screen="rooms",
     )
 
