@@ -4,6 +4,9 @@ The home node stores all of the states in one record, under a token that fences 
 then rejects calls. A `states` request returns the states, and a `resolve` request continues with one of
 them. An `open` request tries the room's `merge` again, which might have been corrected.
 
+States that are too large for one record stay where they are, and the claim stays open to hold those
+that are in memory. The record then lists only their histories, so that no node continues with one of them.
+
 The identifier of a state depends on all of the states. A user therefore never discards a state that has
 appeared since the `states` request.
 """
@@ -27,10 +30,10 @@ from cluster.rooms.process import QueuedMessage
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.rooms.reconcile import Resolution, acceptance_of
 from cluster.rooms.runner import RoomRunner
-from cluster.values.room_history import Change
+from cluster.values.room_history import Change, History
 from cluster.values.room_jobs import JobResult
 from cluster.values.room_lineage import Lineage
-from cluster.values.rooms import DIVERGED, DIVERGED_KIND, Checkpoint, Token
+from cluster.values.rooms import DIVERGED, DIVERGED_KIND, Checkpoint, RoomRecord, Token
 
 DETAIL_CHARS_MAX: Final = 256
 MERGE_STALLS_MAX: Final = 3
@@ -54,15 +57,31 @@ def record_failed_merge(
     return True
 
 
-def reason_to_stop(claim: RoomAcquisition, resolution: Resolution) -> str:
+def reason_to_stop(claim: RoomAcquisition, record: RoomRecord, resolution: Resolution) -> str:
     """Return why a room can't continue with the kept states, or an empty string if it can."""
     states = tuple(each.state for each in resolution.kept)
     if claim.failed_merge is not None and set(claim.failed_merge.states) == set(states):
         return claim.failed_merge.reason
-    stored_reasons = [each.checkpoint.divergence for each in resolution.kept]
-    if stored_reasons and all(stored_reasons) and not claim.has_opener:
-        return stored_reasons[0]
+    stopped = [each for each in record.checkpoints if each.divergence]
+    if stopped and resolution.kept and claim.chosen is None:
+        later = (each.history for each in resolution.kept if not each.checkpoint.divergence)
+        is_resolved = any(not _count_absent(record, history) for history in later)
+        may_merge = claim.has_opener and not _count_absent(record, resolution.history)
+        if not (is_resolved or may_merge):
+            return stopped[0].divergence
     return resolution.divergence
+
+
+def _count_absent(record: RoomRecord, history: History) -> int:
+    """Return how many of the states that a record lists as diverged aren't part of a history."""
+    listed = {each.history.latest for each in record.checkpoints if each.divergence}
+    return sum(not history.covers(changes) for changes in listed)
+
+
+def is_listed(record: RoomRecord, resolution: Resolution, reason: str) -> bool:
+    """Return whether the record lists each of the kept states as diverged."""
+    listed = {each.history.latest for each in record.checkpoints if each.divergence == reason}
+    return all(each.history.latest in listed for each in resolution.kept)
 
 
 def stop_record(resolution: Resolution, reason: str, token: Token, lineage: Lineage) -> Checkpoint:
@@ -74,6 +93,11 @@ def stop_record(resolution: Resolution, reason: str, token: Token, lineage: Line
     return Checkpoint(DIVERGED_KIND, "checkpoint", token, b"", None, lineage=lineage, states=states)
 
 
+def without_contents(stop: Checkpoint) -> Checkpoint:
+    """Return a record that only lists the states of a diverged room."""
+    return replace(stop, states=tuple(replace(each, state=None) for each in stop.states))
+
+
 class DivergedRooms:
     """Answers the requests that wait in the claim of a diverged room."""
 
@@ -81,15 +105,22 @@ class DivergedRooms:
         self._out = out
         self._runner = runner
 
-    def answer_requests(self, claim: RoomAcquisition, resolution: Resolution, reason: str) -> None:
+    def answer_requests(
+        self, claim: RoomAcquisition, record: RoomRecord, resolution: Resolution, reason: str
+    ) -> None:
         """Answer the waiting requests, except for a `close` and a valid `resolve`."""
-        states = _identify(resolution.kept)
+        states = _identify(claim.name, resolution.kept)
         queue, claim.queue = claim.queue, deque[QueuedMessage]()
         for message in queue:
             request = message.request
             response: RoomResponse | Refusal = refusal_for_diverged_room(claim.name, reason)
             if request.act == "states":
-                response = RoomResponse(_encode_states(claim.name, reason, states), self._out.name)
+                absent = _count_absent(record, resolution.history)
+                response = RoomResponse(
+                    _encode_states(claim.name, reason, states, absent),
+                    self._out.name,
+                    record.highest_token,
+                )
             elif request.act == "resolve" and request.message not in states:
                 detail = (
                     f"not applied: {claim.name} has no state with this ID. List its states again"
@@ -103,7 +134,7 @@ class DivergedRooms:
     def choose(self, claim: RoomAcquisition, resolution: Resolution, token: Token) -> None:
         """Give the claim the state that its first request names, as a successor of all states."""
         message = claim.queue.popleft()
-        candidate = _identify(resolution.kept)[message.request.message]
+        candidate = _identify(claim.name, resolution.kept)[message.request.message]
         history = resolution.history.after(Change(token.opening, 1))
         acceptances = [acceptance_of(each, claim.receipts) for each in resolution.kept]
         acceptance = replace(
@@ -123,20 +154,22 @@ class DivergedRooms:
         claim.divergence, claim.failed_merge = "", None
 
 
-def _identify(candidates: Iterable[Candidate]) -> dict[bytes, Candidate]:
+def _identify(room: str, candidates: Iterable[Candidate]) -> dict[bytes, Candidate]:
     """Return the states by their identifiers, such as `1-c0ffee12`."""
     ordered = sorted(candidates, key=lambda each: each.history.latest)
-    content = msgspec.msgpack.encode([(each.history.latest, each.state) for each in ordered])
+    content = msgspec.msgpack.encode(
+        [room, *((each.history.latest, each.state) for each in ordered)]
+    )
     digest = blake2b(content, digest_size=4).hexdigest()
     return {f"{number}-{digest}".encode(): each for number, each in enumerate(ordered, 1)}
 
 
-def _encode_states(room: str, reason: str, states: dict[bytes, Candidate]) -> bytes:
+def _encode_states(room: str, reason: str, states: dict[bytes, Candidate], absent: int) -> bytes:
     rows = [
         {"id": state_id.decode(), "behaviour": each.checkpoint.behaviour, "state": _as_json(each)}
         for state_id, each in states.items()
     ]
-    return msgspec.json.encode({"room": room, "reason": reason, "states": rows})
+    return msgspec.json.encode({"room": room, "reason": reason, "states": rows, "absent": absent})
 
 
 def _as_json(candidate: Candidate) -> msgspec.Raw | bytes:

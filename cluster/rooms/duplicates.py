@@ -53,7 +53,7 @@ class DuplicateRooms:
         resolution = resolve(candidates, process.behaviour, process.keep, claim.receipts)
         has_ballots = process.acceptance is not None
         is_replaced = has_ballots and not _has_highest_ballot(claim, process, record, resolution)
-        if is_replaced or reason_to_stop(claim, resolution):
+        if is_replaced or reason_to_stop(claim, record, resolution):
             self._retire(claim, process)
             self._decide_again(claim, record.versions)
         elif has_ballots:

@@ -60,7 +60,7 @@ def test_the_advice_of_status_resolves_a_diverged_room(cluster, monkeypatch, cap
     cluster.world.network.heal()
     cluster.sleep(15)
     exit_status, report = cluster.report()
-    assert (exit_status, report["troubles"][0]["subcode"]) == (1, "room-diverged")
+    assert (exit_status, report["reasons"][0]["subcode"]) == (1, "room-diverged")
     capsys.readouterr()
     cluster.command("room", cluster.address("n1"), "shop", "states")
     _, *rows = capsys.readouterr().out.splitlines()

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 import masterless
+from cluster.rooms.behaviour import CrashError
+from cluster.rooms.json_room import JsonBehaviour
 from cluster.values.rooms import Durability
 from cluster.values.voters import StrictQuorum
 from tests.rooms.orders import Concatenated, add, start
@@ -97,3 +99,30 @@ def test_a_diverged_room_can_be_closed_and_opened_again(monkeypatch) -> None:
     assert error_of(simulation.client().call_room, {}) == "no such room"
     simulation.client().open_room("shop", "orders")
     assert simulation.client().call_room("shop", {}).value == []
+
+
+@pytest.mark.parametrize("fault", ["stop", "kill"])
+def test_states_that_fit_no_record_keep_the_room_stopped_without_its_home(monkeypatch, fault):
+    def add_large(_room, state, message, _context):
+        state.setdefault("items", []).append(message.get("add"))
+        state["padding"] = "x" * 600_000
+
+    monkeypatch.setattr(Concatenated, "handle_call", add_large)
+    simulation, orders = diverge(monkeypatch, "concatenated", "memory")
+    assert states_by_last_item(simulation).keys() == orders
+    home = simulation.client().room_states("shop").node
+    getattr(simulation, fault)(home)
+    simulation.run(7)
+    client = simulation.client(max(orders - {home}))
+    assert error_of(client.call_room, {}) == error_of(client.open_room) == "diverged"
+    listing = client.room_states("shop").value
+    assert (len(listing["states"]), listing["absent"]) == ((2, 0) if fault == "stop" else (1, 1))
+    client.resolve_room("shop", listing["states"][0]["id"])
+    client.call_room("shop", {})
+
+
+@pytest.mark.parametrize("value", [{1}, float("nan")])
+def test_a_merge_whose_result_is_not_json_has_failed(monkeypatch, value):
+    monkeypatch.setattr(Concatenated, "merge", lambda *_: {"items": value})
+    with pytest.raises(CrashError):
+        JsonBehaviour(Concatenated()).merge(b"{}", b'{"items":[]}')

@@ -326,7 +326,11 @@ def states_text(listing: dict[str, Any]) -> list[str]:
     lines = [f"{listing['room']} has diverged, because {listing['reason']}."]
     for row in listing["states"]:
         state = json.dumps(row["state"], ensure_ascii=False)
+        state = state if state.isprintable() else json.dumps(row["state"])
         lines.append(f"{row['id']}  {row['behaviour']}  {state}")
+    if absent := listing["absent"]:
+        subject = counted(absent, "further state is", "further states are")
+        lines.append(f"{subject} missing. A large state is lost if the node that holds it stops.")
     return [escape_unprintable(line) for line in lines]
 
 
