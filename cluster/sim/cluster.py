@@ -120,7 +120,7 @@ class SimulatedCluster:
     def membership_and_ring_agree(self) -> bool:
         """Return whether all expected nodes are running and agree on the membership and the ring."""
         nodes = self.running_nodes()
-        if not nodes or len(nodes) != len(self.expected):
+        if not nodes or len(nodes) != len(self.expected) or nodes[0].members.stopping:
             return False
         view, ring = nodes[0].members.digest(), nodes[0].placement.ring
         for node in nodes:
