@@ -17,7 +17,7 @@ from cluster.config import (
 )
 from cluster.effects import HaltKind
 from cluster.masters.replication import write_stamp_of
-from cluster.messages import CopyPage, GetRequest, ReadResponse
+from cluster.messages import CopyPage, GetRequest, PutRequest, ReadResponse
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.disk import Disk
 from cluster.sim.faults import node_names
@@ -115,6 +115,12 @@ class FailoverHistory(MasterHistory):
         """
         has_lost_disk = any(map(self.faults.last_wipe_at, self.world.hosts))
         has_joiners = len(self.world.hosts) > self.options.nodes
+        nodes = [host.node for host in self.world.hosts.values() if host.node is not None]
+        if not any(node.identity.has_data for node in nodes):
+            # Two clusters report each other only once one of them has a key.
+            for node in nodes:
+                self.world.ask(node.name, PutRequest(b"first", b"key"), lambda _response: None)
+            self.world.run(self.world.now + 3 * SECOND)
         return (has_lost_disk or has_joiners) and is_other_cluster_reported(self.world)
 
     # --- corrupt records -----------------------------------------------------------------------

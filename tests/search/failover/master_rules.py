@@ -92,13 +92,19 @@ class MasterRules:
 
     def _check_conflict(self, step: Step, _heartbeat: Heartbeat) -> None:
         is_member = step.sender in step.host.node.members.claims
-        if step.name in self._leading and is_member:
+        if step.name in self._leading and is_member and self._is_same_cluster(step):
             stays = step.host.node.policy.rule().leads
             self._require(
                 stays == (step.name < step.sender),
                 "wrong-master-stays",
                 f"{step.name} {'stays' if stays else 'steps down'} after it meets {step.sender}",
             )
+
+    def _is_same_cluster(self, step: Step) -> bool:
+        """Return False if lost disks have left two clusters with the same names."""
+        sender = self._history.world.hosts[step.sender].node
+        own = step.host.node.identity.cluster_id
+        return sender is None or sender.identity.cluster_id[1:] == own[1:]
 
     # --- records -------------------------------------------------------------------------------
 
