@@ -94,3 +94,14 @@ def test_an_open_visits_no_other_room(monkeypatch):
     show.open("n1", "new")
     show.world.run(1)
     assert set(visited) == {show.world.node("n1").rooms.homes.partition_of_room("new")}
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_opening_an_open_room_with_another_keep_mode_is_an_error(is_running):
+    show = cluster(3)
+    show.open("n1", "party", "memory")
+    if not is_running:
+        show.world.node(show.runner("party")).rooms.running_processes.clear()
+    response = show.world.call("n2", RoomRequest("party", "open", b"{}"))
+    assert (response.status, response.error) == (409, "other keep")
+    show.open("n2", "party", "memory")

@@ -6,9 +6,11 @@ import argparse
 import os
 import re
 import sys
+from pathlib import Path
 from typing import Final
 
 from cluster.input_limits import STANDARD_INPUT_BYTES_MAX, InputLimitError, read_stream
+from cluster.output_files import OutputKind, check_replaceable, export_kind
 from tui.cli.errors import EXIT_USAGE, CommandError, UnknownClusterError, exit_on_error
 from tui.cli.parser import suggest_closest
 from tui.engines.registry import ENGINES, example_addresses
@@ -254,6 +256,20 @@ def parse_output_file(text: str) -> str:
     if not os.access(text if os.path.exists(text) else folder, os.W_OK):
         raise argparse.ArgumentTypeError(f"cannot write {text!r}: permission denied")
     return text
+
+
+def parse_output_of_kind(text: str, kind: OutputKind) -> str:
+    """Check that an output file can be written without destroying another file."""
+    parse_output_file(text)
+    try:
+        check_replaceable(Path(text), kind)
+    except OSError as error:
+        raise argparse.ArgumentTypeError(f"cannot write {text!r}: {error.strerror}") from None
+    return text
+
+
+def parse_export_file(text: str) -> str:
+    return parse_output_of_kind(text, export_kind(Path(text)))
 
 
 def parse_output_directory(text: str) -> str:

@@ -17,6 +17,7 @@ from time import localtime, strftime
 from typing import TYPE_CHECKING, Final
 
 from cluster.atomic_files import replace_atomically
+from cluster.output_files import OutputKind, check_replaceable
 from tui.keys import PROGRAM
 from tui.view.format import format_stopwatch
 from tui.view.model import ClusterView
@@ -29,6 +30,9 @@ PIECES_PER_STEP: Final = 64
 loop.
 """
 ALREADY_RECORDED: Final = "This is already a recording."
+DEFAULT_PERMISSIONS: Final = 0o666
+"""The permissions of a new file, from which the umask is subtracted."""
+PRIVATE_PERMISSIONS: Final = 0o600
 TRIES: Final = 100
 """Limit on the numbered names that are tried for one file."""
 
@@ -71,17 +75,44 @@ def is_device(path: Path) -> bool:
         return False
 
 
-def overwrite_text_file(path: Path, text: str) -> None:
-    """Write text to `path`, replacing an existing file atomically where possible. Raises OSError."""
+def overwrite_text_file(path: Path, text: str, permissions: int = DEFAULT_PERMISSIONS) -> None:
+    """Write text to `path`, replacing an existing file atomically where possible. Raises OSError.
+
+    The file gets no more than `permissions`, before it has any content.
+    """
     path = Path(os.path.realpath(path))  # A symbolic link is followed, not replaced.
-    if is_device(path) or not os.access(path.parent, os.W_OK):
+    if is_device(path):
+        path.write_text(text, encoding="utf-8", errors="replace")
+        return
+    mode = stat.S_IMODE(path.stat().st_mode) if path.exists() else None
+    if mode is not None and not os.access(path.parent, os.W_OK):
         # No temporary file can replace it.
+        if mode & ~permissions:
+            path.chmod(mode & permissions)
         path.write_text(text, encoding="utf-8", errors="replace")
         return
     with replace_atomically(path) as temporary:
+        temporary.touch(permissions, exist_ok=False)
         temporary.write_text(text, encoding="utf-8", errors="replace")
-        if path.exists():
-            temporary.chmod(stat.S_IMODE(path.stat().st_mode))
+        if mode is not None:
+            temporary.chmod(mode & permissions)
+
+
+def write_output(
+    path: Path, text: str, kind: OutputKind, permissions: int = DEFAULT_PERMISSIONS
+) -> None:
+    """Write a file that the user has named, unless that would destroy another file. Raises OSError."""
+    check_replaceable(path, kind)
+    overwrite_text_file(path, text, permissions)
+
+
+def export_permissions(recording: Path) -> int:
+    """Return the permissions for an export, which is private unless every user can read its source."""
+    path = recording.resolve()
+    is_public = path.stat().st_mode & stat.S_IROTH and all(
+        folder.stat().st_mode & stat.S_IXOTH for folder in path.parents
+    )
+    return DEFAULT_PERMISSIONS if is_public else PRIVATE_PERMISSIONS
 
 
 @contextmanager

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from cluster.errors import ExitStatus
 from cluster.experiments import PAIR_NAMES
-from tui.cli.argument_types import parse_output_file
+from tui.cli.argument_types import parse_export_file
 from tui.cli.commands.sim import parse_worker_count
 from tui.cli.errors import (
     EXIT_FAILURE,
@@ -118,7 +118,7 @@ def _parse_export_path(text: str) -> str:
         raise argparse.ArgumentTypeError(
             f"unsupported file type {text!r}: the file name must end in .svg or .html"
         )
-    return parse_output_file(text)
+    return parse_export_file(text)
 
 
 def _check_theme_option(args: argparse.Namespace) -> None:

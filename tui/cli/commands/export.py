@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from cluster.errors import ExitStatus
-from tui.cli.argument_types import parse_output_file, parse_seconds
+from tui.cli.argument_types import parse_export_file, parse_seconds
 from tui.cli.errors import (
     EXIT_FAILURE,
     EXIT_OK,
@@ -40,7 +40,7 @@ def add_export_options(parser: Parser) -> None:
     add = parser.add_argument_group("export options").add_argument
     add(
         "--export",
-        type=parse_output_file,
+        type=parse_export_file,
         metavar="FILE",
         help="Export a screenshot (.svg), a web page with the dashboard's tabs (.html) or an asciinema recording (.cast) instead of opening the dashboard",
     )
@@ -116,6 +116,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> ExitStat
 
     from cluster.values.members import NodeId
     from tui.cli.progress import ProgressBar
+    from tui.dashboard.saving import export_permissions
     from tui.export.files import (
         EXPORT_EXTENSIONS,
         PERIOD_US,
@@ -164,7 +165,13 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> ExitStat
     )
     bar = ProgressBar("frames")
     try:
-        export_timeline(recording, file, options, lambda done, total: bar.show(done, total, title))
+        export_timeline(
+            recording,
+            file,
+            options,
+            lambda done, total: bar.show(done, total, title),
+            export_permissions(recording.path),
+        )
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}", EXIT_FAILURE) from None
     finally:

@@ -13,9 +13,10 @@ from typing import Final, NamedTuple
 
 from cluster.experiments.compare.results import Comparison
 from cluster.experiments.pairs.model import PAIRS, ExperimentRecord
+from cluster.output_files import export_kind
 from tui.cli.errors import EXIT_FAILURE, CommandError
 from tui.cli.output import warn
-from tui.dashboard.saving import overwrite_text_file
+from tui.dashboard.saving import write_output
 from tui.draw.frame import Frame
 from tui.draw.pair_picture import draw_full_experiment
 from tui.draw.svg import frame_to_svg
@@ -77,7 +78,7 @@ def _export_charts(title: str, charts: list[NamedChart], file: Path, palette: Pa
             if is_html
             else frame_to_svg(_stack_vertically(charts), palette)
         )
-        overwrite_text_file(file, text)
+        write_output(file, text, export_kind(file))
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}", EXIT_FAILURE) from None
     warn(f"{file}: {counted(len(charts), 'chart')}, {format_bytes(file.stat().st_size)}")

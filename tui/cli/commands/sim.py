@@ -6,13 +6,15 @@ from __future__ import annotations
 
 import argparse
 import re
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from cluster.errors import ExitStatus
+from cluster.output_files import HISTORY, SHIVIZ_LOG
 from tui.cli.argument_types import (
     parse_output_directory,
-    parse_output_file,
+    parse_output_of_kind,
     parse_whole_number,
 )
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, OptionError, exit_on_error
@@ -205,7 +207,12 @@ def add_sim_command(commands: Commands) -> None:
 
 def _add_output_file_options(command: Parser) -> None:
     for name, type_, metavar, text in (
-        ("--history", parse_output_file, "FILE", "Write the history of client operations to FILE"),
+        (
+            "--history",
+            partial(parse_output_of_kind, kind=HISTORY),
+            "FILE",
+            "Write the history of client operations to FILE",
+        ),
         (
             "--elle",
             parse_output_directory,
@@ -214,7 +221,7 @@ def _add_output_file_options(command: Parser) -> None:
         ),
         (
             "--shiviz",
-            parse_output_file,
+            partial(parse_output_of_kind, kind=SHIVIZ_LOG),
             "FILE",
             "Write the messages between nodes to FILE, in ShiViz log format",
         ),

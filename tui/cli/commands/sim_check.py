@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from cluster.analysis.exports import export_elle_files, format_shiviz_log
 from cluster.config import SECOND
 from cluster.facts import Fact, MessageReceived, MessageSent
+from cluster.output_files import ELLE_HISTORY, HISTORY, SHIVIZ_LOG, OutputKind
 from cluster.sim.clients.keys import jepsen_history, jepsen_rows
 from cluster.sim.options import REPORTED_FAILURE_NODES, SimOptions
 from cluster.sim.schedules import generate_faults
@@ -48,7 +49,7 @@ from tui.cli.text.sim_check import (
     sim_result_json,
     summary_line,
 )
-from tui.dashboard.saving import overwrite_text_file
+from tui.dashboard.saving import write_output
 from tui.terminal import is_ansi_terminal
 
 TRACED_PER_S: Final = 20
@@ -59,9 +60,9 @@ FACTS_MAX: Final = 40_000
 """Maximum number of send and receive events in a trace. A longer trace keeps the latest events."""
 
 
-def _write_text_file(file: Path, text: str) -> None:
+def _write_text_file(file: Path, text: str, kind: OutputKind) -> None:
     try:
-        overwrite_text_file(file, text)
+        write_output(file, text, kind)
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}", EXIT_FAILURE) from None
 
@@ -74,7 +75,7 @@ def export_elle_and_describe(folder: str, simulation: Trial) -> list[str]:
     directory.mkdir(parents=True, exist_ok=True)
     lines: list[str] = []
     for export in export_elle_files(jepsen_history(simulation.history)):
-        _write_text_file(directory / export.name, export.text)
+        _write_text_file(directory / export.name, export.text, ELLE_HISTORY)
         omitted = (
             f", {export.left_out:,} omitted because the model cannot express them"
             if export.left_out
@@ -107,7 +108,7 @@ def export_shiviz_and_describe(path: str, options: SimOptions) -> list[str]:
 
     rerun.world.watchers.append(on_fact)
     rerun.run()
-    _write_text_file(Path(path), format_shiviz_log(facts))
+    _write_text_file(Path(path), format_shiviz_log(facts), SHIVIZ_LOG)
     return [f"{path}: {len(facts):,} send and receive events for ShiViz"]
 
 
@@ -188,7 +189,7 @@ def seed_passes(
         took_s = time.monotonic() - started_at
         if files.history and isinstance(simulation, Trial):
             lines = (json.dumps(row) + "\n" for row in jepsen_rows(simulation.history))
-            _write_text_file(Path(files.history), "".join(lines))
+            _write_text_file(Path(files.history), "".join(lines), HISTORY)
         local_result = TracedResult(result, tuple(simulation.world.marks))
         difference = None
         if worker is not None:
