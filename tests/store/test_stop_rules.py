@@ -1,15 +1,17 @@
 """Tests of the rules for stopping a node, for refusing a leave, and for the wait of an empty node."""
 
 import pytest
+from msgspec.structs import replace
 
-from cluster.config import LAN, LOCAL, STOP_MAX_US
+from cluster.config import LAN, LOCAL, STOP_MAX_US, ArchitectureConfig, apply_architecture_quorums
 from cluster.inputs import DrainCommand, LeaveCommand, StopCommand
 from cluster.membership.departures import reason_to_stay
-from cluster.messages import PushPull, PutRequest, ReplicaWrite, ReplicaWritten
+from cluster.messages import GetRequest, PushPull, PutRequest, ReplicaWrite, ReplicaWritten
 from masterless import RequestError, Simulation
 from tests.membership.lone_node import claim
 from tests.procedures.shutdowns import Shutdown
 from tests.scripted import ALIVE, DEAD, KEY, OLD, REMOVED, A, B, C, D, ScriptedNode
+from tests.world import World
 
 # --- a stop ------------------------------------------------------------------------------------------
 
@@ -188,3 +190,22 @@ def test_undone_drain_leaves_keys_readable_while_other_owners_are_stopped():
         cluster.sleep(5)
         assert cluster.are_all_keys_readable()
     assert cluster.snapshot_of("n3").receiving
+
+
+def test_worker_that_is_cut_off_as_it_joins_reports_no_key_as_missing():
+    founders = ("n1", "n2", "n3")
+    config = replace(LOCAL, architecture=ArchitectureConfig("primary", founders))
+    world = World(3, config=apply_architecture_quorums(config))
+    world.run(5)
+    keys = [b"k%d" % number for number in range(40)]
+    assert {world.call("n1", PutRequest(key, b"v")).outcome for key in keys} == {"ok"}
+    world.start("n4", ("n1",))
+    world.until(lambda: len(world.node("n4").members.claims) == 4, 1)
+    world.partition(founders, ("n4",))
+    world.run(10)
+    world.kill("n2")
+    world.kill("n3")
+    world.heal()
+    world.run(3)
+    responses = [world.call("n1", GetRequest(key)) for key in keys]
+    assert {getattr(each, "error", "missing") for each in responses} == {"no quorum", "not known"}
