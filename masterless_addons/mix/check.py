@@ -36,6 +36,7 @@ from masterless_addons.mix.result import (
     Alarm,
     CheckCode,
     CheckResult,
+    Verdict,
     data_gaps,
     result_to_json,
     with_failures,
@@ -59,6 +60,13 @@ from tui.status.state.observed import skipped_text
 from tui.status.state.process_ends import ends_since
 from tui.view.format import counted, joined
 
+EXIT_UNVERIFIED: Final = 4
+"""Exit status when the check found no problem, but lacks the evidence to pass."""
+EXIT_STATUSES: Final[dict[Verdict, ExitStatus]] = {
+    "passed": EXIT_OK,
+    "unverified": EXIT_UNVERIFIED,
+    "failed": EXIT_FAILURE,
+}
 SETTLE_TIMEOUT_S: Final = 30.0
 POLL_S: Final = 0.1
 SEPARATE_FAULTS_S: Final = 10.0
@@ -347,9 +355,8 @@ class FaultTest:
         failures = await self._audit(fault)
         for children in await self._watcher.count_children(fault, self._timeout_s):
             self.timeline.emit_event("multiplied", describe_multiplied(children), clock.now())
-            if self._data is not None or self._strict:
-                text = f"The children of {children.supervisor} multiplied after `{fault}`."
-                failures.append(Failure("children-multiplied", text, fault))
+            text = f"The children of {children.supervisor} multiplied after `{fault}`."
+            failures.append(Failure("children-multiplied", text, fault))
         if settle_error and self._data is not None:
             # The audit's reads start the processes that an application starts on demand.
             if not await self._settle(QUIET_US / 1e6):
@@ -456,14 +463,9 @@ class FaultTest:
         return checks
 
     def result(self) -> CheckResult:
-        """Return the result so far, which later faults don't change."""
+        """Return the result so far, which later faults don't change. `require_evidence` completes it."""
         timeline = self.timeline
         workload = self._data.result() if self._data is not None else None
-        failures = self._failures
-        gaps = data_gaps(workload)
-        if self._strict and gaps and not failures:
-            text = "The cluster recovered, but --strict also requires a complete check of its data."
-            failures = [Failure("data-unverified", text)]
         unverified = list(map(skipped_text, assess_health(timeline.view, clock.now()).unverified))
         if timeline.vanished_names:
             unverified.append(describe_vanished(timeline.vanished_names))
@@ -481,7 +483,7 @@ class FaultTest:
             error="",
             alarms=alarms,
             missing_processes=[*timeline.missing_processes, *timeline.retired_names],
-            unverified=[*unverified, *gaps],
+            unverified=[*unverified, *data_gaps(workload)],
             net_ticktime=self._session.lab.beam.tick_s or OTP_TICK_S,
             timeline=list(self._events),
             checked_names=timeline.checked_process_count,
@@ -495,9 +497,9 @@ class FaultTest:
             vanished_names=list(timeline.vanished_names),
             retired_names=list(timeline.retired_names),
         )
-        return with_failures(result, failures)
+        return with_failures(result, self._failures)
 
 
 def print_check_result(result: CheckResult, *, as_json: bool) -> ExitStatus:
     print_result(result_to_json(result) if as_json else summary_lines(result))
-    return EXIT_OK if result.passed else EXIT_FAILURE
+    return EXIT_STATUSES[result.verdict]

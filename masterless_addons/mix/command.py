@@ -49,7 +49,8 @@ def add_mix_command(commands: Commands) -> None:
         help="Include the values inside messages and errors in recordings, screenshots and "
         "--json, which otherwise have only names, tags and sizes")  # fmt: skip
     add("--check", action="store_true",
-        help="Inject faults without the dashboard, and exit with 1 unless the cluster recovers")  # fmt: skip
+        help="Inject faults without the dashboard. Exit with 1 unless the cluster recovers, and "
+        "otherwise with 4 (Unverified) unless a workload's writes were all read back")  # fmt: skip
     add("--inject", action="append", nargs="+", metavar=("SECOND", "FAULT"),
         help="Inject a fault at the given second of --check. Can be repeated. Examples: '5 kill n3', "
         "'9 start n3', '5 split n3', '20 heal' (default: a kill, a rolling restart, a split and a pause)")  # fmt: skip
@@ -59,8 +60,9 @@ def add_mix_command(commands: Commands) -> None:
     add("--max-outage", type=parse_seconds, metavar="SECONDS",
         help="Longest time for which a running node may acknowledge no write in --check (default: no limit)")  # fmt: skip
     add("--strict", action="store_true",
-        help="Fail --check unless a workload's writes were all read back. With --from, also "
-        "fail for errors between the two versions in the rollback")  # fmt: skip
+        help="Make an unverified --check exit with 1, and start a node alone even without a "
+        "workload. With --from, also fail for a name that ends with the old version, and for "
+        "errors between the two versions in the rollback")  # fmt: skip
     add("--json", action="store_true", help="Print the result of --check as JSON")
     add_appearance_options(parser)
     parser.limit_options(APPEARANCE_OPTIONS, "without --check", lambda args: not args.check)

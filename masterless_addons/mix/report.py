@@ -159,10 +159,12 @@ def _return_lines(faults: Sequence[FaultResult]) -> Iterator[str]:
 def unverified_lines(result: CheckResult) -> Iterator[str]:
     for text in result.unverified:
         if text not in (NO_WORKLOAD, NO_READ):  # The closing lines have these texts.
-            yield f"Unverified: {text}"
-    if result.rollback is not None and not result.rollback.failures:
-        for text in result.rollback.unverified:
-            yield f"Unverified in the rollback: {text}"
+            yield f"Inconclusive: {text}"
+    if result.rollback is None:
+        return
+    for text in result.rollback.unverified:
+        if not result.rollback.failures or text in result.missing_evidence:
+            yield f"Inconclusive in the rollback: {text}"
 
 
 def _fault_lines(fault: FaultResult) -> Iterator[str]:

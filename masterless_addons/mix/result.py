@@ -34,6 +34,7 @@ NO_READ: Final = "No data was checked, because the workload doesn't define Workl
 COMMAND_FIELDS: Final = ("fault", "injected")
 """The JSON fields, at any depth, whose values are lists of fault commands."""
 
+Verdict = Literal["passed", "unverified", "failed"]
 CheckCode = Literal["settling", "names", "serving", "read-back", "invariant"]
 
 
@@ -48,8 +49,9 @@ class CheckResult(Struct, frozen=True):
     """The document that `--json` prints."""
 
     passed: bool
+    """Whether the check found no problem, and lacks no evidence."""
     error: str
-    """The reason why the check failed, or an empty string if it passed."""
+    """The reason why the check didn't pass, or an empty string."""
     alarms: list[Alarm]
     missing_processes: list[MissingProcess]
     unverified: list[str]
@@ -75,17 +77,27 @@ class CheckResult(Struct, frozen=True):
     shared_files: SharedFiles | None = None
     deploy: DeployResult | None = None
     rollback: RollbackResult | None = None
-    """Of the other fields, only `passed`, `error`, `failures` and `evidence` include the rollback."""
+    """Of the other fields, only the verdict's and `evidence` include the rollback."""
     retired_names: list[MissingProcess] = []
     """The `missing_processes` that only the old version had, and that didn't fail the check."""
     logged_errors: list[LoggedException] = []
-    """The errors since the first fault of a check that passed. A failed check has `evidence`."""
+    """The errors since the first fault of a check that didn't fail. A failed check has `evidence`."""
     omitted_errors: int = 0
+    missing_evidence: list[str] = []
+    """The data that wasn't checked. The check can pass only if the list is empty."""
+
+    @property
+    def verdict(self) -> Verdict:
+        if self.passed:
+            return "passed"
+        if self.missing_evidence and not self.failures:
+            return "unverified"
+        return "failed"
 
 
 def result_to_json(result: CheckResult) -> str:
     """Encode the result. JSON names a split `partition`, as the facts and the incidents do."""
-    return to_json(_respell_splits(msgspec.to_builtins(result)))
+    return to_json({"verdict": result.verdict} | _respell_splits(msgspec.to_builtins(result)))
 
 
 def _respell_splits(value: Any, field: str = "") -> Any:
@@ -106,6 +118,21 @@ def with_failures(result: CheckResult, failures: Sequence[Failure]) -> CheckResu
     return replace(result, passed=not failures, error=error, failures=list(failures))
 
 
+def require_evidence(result: CheckResult, *, strict: bool) -> CheckResult:
+    """Return the final result of a run, which passes only if all its data was checked."""
+    workload = result.workload
+    if workload is not None:
+        workload = replace(workload, faults=all_faults(result))
+    gaps = data_gaps(workload)
+    result = replace(result, missing_evidence=gaps)
+    if result.failures or not gaps:
+        return result
+    if strict:
+        text = "The cluster recovered, but --strict also requires a complete check of its data."
+        return with_failures(result, [Failure("data-unverified", text)])
+    return replace(result, passed=False, error=" ".join(gaps))
+
+
 def all_faults(result: CheckResult) -> list[FaultResult]:
     """Return the audits of the whole run, which include those of a rollback."""
     if result.workload is None:
@@ -114,7 +141,7 @@ def all_faults(result: CheckResult) -> list[FaultResult]:
 
 
 def data_gaps(workload: WorkloadResult | None) -> list[str]:
-    """Describe the data that wasn't checked. `--strict` fails unless the list is empty."""
+    """Describe the data that wasn't checked."""
     if workload is None:
         return [NO_WORKLOAD]
     if not workload.faults:

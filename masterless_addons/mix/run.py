@@ -36,7 +36,7 @@ from masterless_addons.mix.plan import (
     require_upgrade,
 )
 from masterless_addons.mix.report import report_lines
-from masterless_addons.mix.result import CheckResult, result_to_json
+from masterless_addons.mix.result import CheckResult, require_evidence, result_to_json
 from masterless_addons.mix.session import MixSession, print_mix_output
 from masterless_addons.mix.shared_files import WorkingDirectory
 from tui.cli.commands.record import file_creation_error, file_write_error
@@ -141,11 +141,12 @@ async def _run_check(
     directory = WorkingDirectory(session.lab.beam.project, own_paths=[recording, session.lab.root])
     with _record_session(session, recording, announce=args.record is not None):
         result = await _run_series(session, args, test, steps)
+    result = require_evidence(result, strict=args.strict)
     if files := directory.changed_files(list(session.lab.ports)):
         result = replace(
             result, shared_files=files, unverified=[*result.unverified, files.describe()]
         )
-    if result.passed:
+    if result.verdict != "failed":
         errors, omitted = collect_exceptions(session.lab, args, test.injected_steps)
         result = replace(result, logged_errors=errors, omitted_errors=omitted)
     else:

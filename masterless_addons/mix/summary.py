@@ -47,12 +47,11 @@ def summary_lines(result: CheckResult) -> list[str]:
         lines += deploy_lines(
             result.deploy, result.rollback, has_writes=result.workload is not None
         )
-        if result.passed and result.rollback is not None:
+        if result.verdict != "failed" and result.rollback is not None:
             lines += [f"  {line}" for line in _failure_lines(result, result.rollback.failures)]
         lines.append("")
-    if result.passed:
-        alarms = "remains" if result.rollback is None else "remained after the upgrade"
-        lines.append(f"Passed: no alarm {alarms}. {_checked_names(result)}")
+    if result.verdict != "failed":
+        lines.append(_verdict_line(result))
         if result.rollback is not None and result.rollback.failures:
             lines.append(f"  Warning: {ROLLBACK_REMARKS[result.rollback.outcome]}")
         lines += [f"  {line}" for line in detail_lines(result)]
@@ -68,6 +67,15 @@ def summary_lines(result: CheckResult) -> list[str]:
     if result.evidence is not None:
         lines += location_lines(result.evidence)
     return [*lines, "", *closing_lines(result)]
+
+
+def _verdict_line(result: CheckResult) -> str:
+    """Return the verdict of a check that found no problem."""
+    alarms = "remains" if result.rollback is None else "remained after the upgrade"
+    if result.passed:
+        return f"Passed: no alarm {alarms}. {_checked_names(result)}"
+    unchecked = "not all writes were" if "read-back" in result.checks else "no data was"
+    return f"Unverified: no alarm {alarms}, but {unchecked} checked. {_checked_names(result)}"
 
 
 def _checked_names(result: CheckResult) -> str:
@@ -146,7 +154,7 @@ def _failure_lines(result: CheckResult, failures: Sequence[Failure]) -> Iterator
     audits = all_faults(result)
     problems = problems_by_failure(result.deploy, result.rollback)
     for failure in first_of_each_code(failures):
-        yield failure.text if result.passed else failure.line
+        yield failure.line if result.verdict == "failed" else failure.text
         if failure in problems:
             yield from excerpt_lines(problems[failure][0])
             others = [each for each in failures if each.code == failure.code and each != failure]
@@ -190,7 +198,7 @@ def _exception_lines(evidence: FailureEvidence) -> list[str]:
 
 
 def _logged_error_lines(result: CheckResult) -> list[str]:
-    """Return the beginnings of the errors that a check saw although it passed."""
+    """Return the beginnings of the errors that a check saw although it didn't fail."""
     if not result.logged_errors:
         return []
     count = len(result.logged_errors) + result.omitted_errors

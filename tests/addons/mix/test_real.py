@@ -87,9 +87,10 @@ def test_umbrella_recovers_from_a_kill_and_is_recorded(tmp_path: Path) -> None:
     faults = f"--inject 0 kill n2 --inject 1 start b --timeout {WITHIN_S}"
     options = f"--names a@web,b --check --json --record {tmp_path / 'run.rec'} {faults}"
     ran = run(project, options, MIX_ENV="prod")
-    assert ran.returncode == 0, ran.stdout + ran.stderr
+    assert ran.returncode == 4, ran.stdout + ran.stderr
     result = json.loads(ran.stdout)
-    assert (result["passed"], result["alarms"], result["missing_processes"]) == (True, [], [])
+    assert (result["verdict"], result["passed"]) == ("unverified", False)
+    assert (result["alarms"], result["missing_processes"]) == ([], [])
     assert [event["kind"] for event in result["timeline"]].count("fault") == 2
     with Recording(tmp_path / "run.rec") as recording:
         assert recording.status().nodes == ("a@web", "b@web")
@@ -126,7 +127,7 @@ def test_pass_reports_a_logged_error_and_a_single_point_of_failure(tmp_path: Pat
     faults = f"--inject 0 kill n2 --inject 3 start n2 --timeout {WITHIN_S}"
     options = f"--nodes 2 --check --json --workload {workload} {faults}"
     ran = run(write_project(tmp_path / "app"), options)
-    assert ran.returncode == 0, ran.stdout + ran.stderr
+    assert ran.returncode == 4, ran.stdout + ran.stderr  # The workload has no read/1.
     result = json.loads(ran.stdout)
     assert ["n1@127.0.0.1"] in [error["nodes"] for error in result["logged_errors"]]
     assert "secret" not in ran.stdout

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections import Counter
 from pathlib import Path
 
@@ -14,12 +15,21 @@ from cluster.lab.beam.workload.outcomes import WriteTally
 from cluster.values.members import NodeId
 from cluster.values.writes import FaultAudit, NodeAudit, WriteSpan
 from masterless_addons.mix import data
+from masterless_addons.mix.check import print_check_result
 from masterless_addons.mix.children import ChildCensus, ChildKind
 from masterless_addons.mix.data import FaultResult, WorkloadResult, fault_result
 from masterless_addons.mix.evidence import FailureEvidence, LoggedException
 from masterless_addons.mix.failures import Failure
 from masterless_addons.mix.report import describe_audit, report_lines
-from masterless_addons.mix.result import EXAMPLE_WORKLOAD, Alarm, CheckResult, data_gaps
+from masterless_addons.mix.result import (
+    EXAMPLE_WORKLOAD,
+    Alarm,
+    CheckResult,
+    data_gaps,
+    require_evidence,
+    with_failures,
+)
+from masterless_addons.mix.rollback import RollbackResult
 from masterless_addons.mix.serving import compare
 from masterless_addons.mix.summary import summary_lines
 from masterless_addons.mix.timeline import MissingProcess
@@ -165,6 +175,47 @@ def test_everything_short_of_a_complete_audit_is_unverified() -> None:
     assert EXAMPLE_WORKLOAD in data_gaps(None)[0]
     assert data_gaps(replace(workload_result(AUDIT), reads_back=False))
     assert data_gaps(workload_result(replace(AUDIT, unchecked=1)))
+
+
+COMPLETE = replace(PASSED, workload=workload_result(AUDIT))
+UNFINISHED = workload_result(replace(AUDIT, unchecked=1))
+INCOMPLETE = {
+    "no workload": PASSED,
+    "no read": replace(PASSED, workload=replace(workload_result(AUDIT), reads_back=False)),
+    "unfinished audit": replace(PASSED, workload=UNFINISHED, unverified=UNFINISHED.gaps()),
+    "unfinished audit in the rollback": replace(
+        COMPLETE,
+        rollback=RollbackResult("passed", [], [], [], [], UNFINISHED.faults, [], UNFINISHED.gaps()),
+    ),
+}
+
+
+@pytest.mark.parametrize("case", INCOMPLETE)
+def test_run_without_a_problem_or_evidence_is_unverified(
+    case: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    result = require_evidence(INCOMPLETE[case], strict=False)
+    assert print_check_result(result, as_json=False) == 4
+    text = capsys.readouterr().out
+    assert ("\nUnverified:" in text, "Passed" in text) == (True, False)
+    assert result.missing_evidence[0].splitlines()[-1] in text
+    assert print_check_result(result, as_json=True) == 4
+    document = json.loads(capsys.readouterr().out)
+    assert (document["verdict"], document["passed"]) == ("unverified", False)
+
+
+@pytest.mark.parametrize("case", INCOMPLETE)
+def test_missing_evidence_fails_with_strict_and_hides_no_failure(case: str) -> None:
+    strict = require_evidence(INCOMPLETE[case], strict=True)
+    assert [failure.code for failure in strict.failures] == ["data-unverified"]
+    assert print_check_result(strict, as_json=True) == 1
+    failed = with_failures(INCOMPLETE[case], [Failure("not-settled", "It did not settle.")])
+    assert print_check_result(require_evidence(failed, strict=False), as_json=True) == 1
+
+
+@pytest.mark.parametrize("strict", [False, True])
+def test_complete_audit_passes(strict: bool) -> None:
+    assert print_check_result(require_evidence(COMPLETE, strict=strict), as_json=True) == 0
 
 
 @pytest.mark.wording

@@ -186,6 +186,7 @@ def test_normal_exits_and_copied_children_are_recognised(
     assert [process["name"] for process in result["missing_processes"]] == [":crashed"]
     (children,) = result["multiplied_children"]
     assert [children[key] for key in ("before", "after", "started", "multiplied")] == [1, 4, 1, 2]
+    assert "children-multiplied" in [failure["code"] for failure in result["failures"]]
 
 
 def test_wrong_workloads_are_rejected_with_their_line(
