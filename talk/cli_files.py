@@ -43,7 +43,6 @@ def check_output_paths(args: argparse.Namespace, deck: Deck) -> None:
     from talk.stage.rehearsal_format import experiment_results_path
 
     outputs: dict[str, Path | None] = {
-        "--json": args.json,
         "--junit": args.junit,
         "--export": args.export,
         "--rehearse": args.rehearse,

@@ -40,9 +40,8 @@ def test_inspect_finds_the_running_demo() -> None:
             assert prints(inspect, "n3    alive")
 
 
-def test_claims_of_the_first_demonstration_hold(tmp_path: Path) -> None:
-    report = tmp_path / "report.json"
-    arguments = ("talk", "--check", "--real", "--slide", "2", "--json", report)
-    subprocess.run([*PROGRAM, *arguments], check=True)
-    result = json.loads(report.read_text(encoding="utf-8"))
+def test_claims_of_the_first_demonstration_hold() -> None:
+    arguments = ("talk", "--check", "--real", "--slide", "2", "--json")
+    ran = subprocess.run([*PROGRAM, *arguments], check=True, stdout=subprocess.PIPE)
+    result = json.loads(ran.stdout)
     assert result["held"] == result["claims"] > 0

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from pathlib import Path
@@ -60,17 +61,30 @@ it is seen: believing-dead n2 = all within 20s of die
 """
 
 
+def test_json_is_a_flag_and_leaves_the_next_file_unchanged(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    deck, report = tmp_path / "deck.md", tmp_path / "report.json"
+    deck.write_text("# My talk\n")
+    assert masterless.main(["talk", "--check", "--slide", "1", "--json", str(deck)]) == 0
+    assert deck.read_text() == "# My talk\n"
+    report.write_text(capsys.readouterr().out)
+    assert json.loads(report.read_text())["path"] == str(deck)
+    assert masterless.main(["talk", "--check", "--json", str(report)]) == 2
+
+
 def test_deck_is_checked_recorded_exported_and_replayed(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     deck, rec = tmp_path / "deck.md", tmp_path / "x.rec"
     deck.write_text(TALK)
-    files = {name: tmp_path / f"x.{name}" for name in ("html", "xml", "json")}
+    files = {name: tmp_path / f"x.{name}" for name in ("html", "xml")}
     asked = ["--rehearse", str(rec), "--export", str(files["html"])]
-    asked += ["--junit", str(files["xml"]), "--json", str(files["json"])]
+    asked += ["--junit", str(files["xml"]), "--json"]
     assert masterless.main(["talk", str(deck), "--check", *asked]) == 0
-    output = capsys.readouterr().out
-    assert f"{rec}: " in output
+    output = capsys.readouterr()
+    assert json.loads(output.out)["held"] == 1
+    assert f"{rec}: " in output.err
     assert all(path.stat().st_size > 200 for path in files.values())
     assert masterless.main(["talk", str(deck), "--check", "--from", str(rec)]) == 0
     assert re.search(ALL_HELD, capsys.readouterr().out)
@@ -146,17 +160,17 @@ def unwritable_outputs(tmp_path: Path) -> tuple[tuple[tuple[str, ...], str], ...
     os.mkfifo(pipe)
     missing, fine = str(tmp_path / "none" / "x"), str(tmp_path / "fine")
     return (
-        (("--json", missing), "No such file or directory; choose another path"),
+        (("--junit", missing), "No such file or directory; choose another path"),
         (("--junit", str(tmp_path)), "Is a directory; choose another path"),
         (("--export", missing), "cannot write"),
         (("--export", f"{fine}.pdf"), "choose Print > Save as PDF"),
         (("--export", f"{fine}.docx"), "writes only .html and .livemd"),
         (("--rehearse", missing), "cannot write"),
         (("--rehearse", str(there)), "already exists; choose another name"),
-        (("--json", str(pipe)), "is a pipe or a socket; specify a regular file"),
+        (("--junit", str(pipe)), "is a pipe or a socket; specify a regular file"),
         (("--export", str(deck)), "would overwrite the deck file"),
-        (("--json", fine, "--junit", fine), "would overwrite the output of --json"),
-        (("--from", str(there), "--json", str(there)), "would overwrite the recording"),
+        (("--junit", fine, "--export", fine), "would overwrite the output of --junit"),
+        (("--from", str(there), "--junit", str(there)), "would overwrite the recording"),
     )
 
 
