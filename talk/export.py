@@ -25,7 +25,7 @@ from talk.check import DeckReport, SlideReport
 from talk.deck.model import Diagram, Hold, Slide
 from talk.deck.titles import deck_title, slide_title, with_heading_as_title
 from talk.deck.vocabulary import MESH, WAVES
-from talk.handout.text import footnotes_html, notes_html, slide_text_html, table_html
+from talk.handout.text import footnotes_html, notes_html, slide_text_html, table_html, title_html
 from talk.notebook import render_notebook
 from talk.picture_check import capture_slide_scene, describe_missing_picture
 from talk.pictures.animations import (
@@ -235,7 +235,9 @@ def page(
     script = files("talk.handout").joinpath("handout.js").read_text("utf-8")
     deck, title = report.deck, escape(deck_title(report.deck))
     slides = [replace(each, slide=_with_headings(each.slide, deck)) for each in report.slides]
-    introduction = _subtitle_html(deck.sub_title)
+    first = with_heading_as_title(deck.slides[0])
+    heading = title_html(first.styled_title) if first.title == deck_title(deck) else title
+    introduction = _subtitle_html(first) if first.is_generated_title else ""
     if slides and slides[0].slide.number == 1 and slides[0].slide.title in ("", deck_title(deck)):
         introduction = _slide_body_html(slides.pop(0), shots, with_notes=with_notes)
     if report.claims:
@@ -257,7 +259,7 @@ def page(
 {style}</style>
 </head>
 <body>
-<header id="top"><h1>{title}</h1>
+<header id="top"><h1>{heading}</h1>
 {introduction}</header>
 {_table_of_contents_html([slide.slide for slide in slides])}<main>
 {"".join(sections)}</main>
@@ -308,11 +310,12 @@ def _slide_section_html(
     report: SlideReport, shots: Sequence[Screenshot], *, with_notes: bool
 ) -> str:
     slide = report.slide
-    anchor, heading = f"slide-{slide.number}", _slide_heading(slide)
+    anchor = f"slide-{slide.number}"
+    heading = title_html(slide.styled_title) or escape(_slide_heading(slide))
     part = f'<p class="part">{escape(slide.part)}</p>' if slide.part else ""
     return (
         f'<section id="{anchor}">{part}\n'
-        f'<h2><a href="#{anchor}">{slide.number}.</a> {escape(heading)}</h2>\n'
+        f'<h2><a href="#{anchor}">{slide.number}.</a> {heading}</h2>\n'
         f"{_slide_body_html(report, shots, with_notes=with_notes)}"
         '<p class="top"><a href="#contents">Contents</a></p></section>\n'
     )
@@ -321,7 +324,7 @@ def _slide_section_html(
 def _slide_body_html(report: SlideReport, shots: Sequence[Screenshot], *, with_notes: bool) -> str:
     slide = report.slide
     shots = [shot for shot in shots if shot.slide_index == slide.number - 1]
-    parts = [_subtitle_html(slide.subtitle)]
+    parts = [_subtitle_html(slide)]
     first_key_press = 0
     for step in written_steps(slide, with_notes=with_notes):
         key_presses = range(first_key_press, step.key_presses + 1)
@@ -349,8 +352,9 @@ def _captions_html(step: WrittenStep, report: SlideReport, shots: Sequence[Scree
     return f'<p class="caption">{escape(" ".join(texts))}</p>\n' if texts else ""
 
 
-def _subtitle_html(text: str) -> str:
-    return f'<p class="subtitle">{escape(text)}</p>\n' if text else ""
+def _subtitle_html(slide: Slide) -> str:
+    text = title_html(slide.styled_subtitle)
+    return f'<p class="subtitle">{text}</p>\n' if text else ""
 
 
 def _figure_html(shot: Screenshot) -> str:

@@ -23,6 +23,8 @@ slow.
 PARAGRAPH_CHARS_MAX: Final = 10_000
 DEPTH_MAX: Final = 32
 """Maximum nesting depth of YAML and inline Markdown."""
+BLOCK_DEPTH_MAX: Final = 20
+"""Maximum number of lists, block quotes and footnotes that contain each other."""
 ALIAS_GROWTH_MAX: Final = 10
 """The factor by which aliases may enlarge a piece of YAML."""
 CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udfff]")

@@ -7,8 +7,9 @@ A deck with warnings can still be presented. Only `talk --check` verifies its cl
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
+from itertools import groupby
 from typing import Final, Literal
 
 from markdown_it.tree import SyntaxTreeNode
@@ -70,7 +71,7 @@ WITHOUT_CLUSTER: Final = ("play", "beam")
 
 Kind = Literal[
     "words", "overflow", "fallback", "unreachable", "plan", "undecided", "note", "empty", "alone",
-    "presenterm", "language", "ignored",
+    "presenterm", "language", "ignored", "joined",
 ]  # fmt: skip
 
 
@@ -93,6 +94,7 @@ def lint(deck: Deck) -> list[LintWarning]:
         replace(warning, path=deck.path)
         for warning in (*_check_talk_duration(deck), *_check_fallback_recording(deck))
     ]
+    warnings += [*_check_missing_durations(deck), *_check_notes(deck)]
     warnings += [
         LintWarning(item.line, item.message, "ignored", item.path) for item in deck.warnings
     ]
@@ -143,6 +145,17 @@ def missing_separator_note(deck: Deck) -> str:
         f"{slide.path}:{second.line}: note: all {count} headings are on one slide, because the deck "
         "has no separator; put a line with <!-- end_slide --> above each heading that starts a new slide"
     )
+
+
+def _check_joined_quotes(slide: Slide) -> Iterator[LintWarning]:
+    """Yield a warning for each block quote whose lines presenterm would keep apart."""
+    for block in slide.blocks:
+        if block.kind == "quote" and len(block.lines) > 1:
+            message = (
+                "the lines of this block quote are joined into one paragraph; separate them with a "
+                "line that has only >, or write them as one line"
+            )
+            yield LintWarning(block.line, message, "joined")
 
 
 def _check_word_count(slide: Slide) -> Iterator[LintWarning]:
@@ -216,25 +229,51 @@ def speaking_time_summary(deck: Deck) -> str:
     return f"{summary}; longer than planned: {', '.join(overlong)}" if overlong else summary
 
 
-def _check_notes(slide: Slide) -> Iterator[LintWarning]:
-    if slide.number > 1 and not slide.notes and not slide.skipped:
-        message = "this slide has no speaker notes; add <!-- speaker_note: what to say -->"
-        yield LintWarning(slide.line, message, "note")
-
-
-def _check_slide_planned_time(slide: Slide) -> Iterator[LintWarning]:
-    if is_in_main_sequence(slide) and not slide.seconds:
-        key = "intro" if slide.number == 1 and slide.line == 1 else "plan"
-        yield LintWarning(
-            slide.line, f"this slide has no planned duration; add talk: {{{key}: 60s}}", "plan"
+def _check_notes(deck: Deck) -> Iterator[LintWarning]:
+    """Yield one warning for all slides without notes, at the first of them."""
+    slides = [each for each in deck.slides if each.number > 1 and not (each.notes or each.skipped)]
+    if slides:
+        message = (
+            f"there are no speaker notes for {_describe_slides(slides)}; add "
+            "<!-- speaker_note: what to say -->"
         )
+        yield LintWarning(slides[0].line, message, "note", slides[0].path)
+
+
+def _check_missing_durations(deck: Deck) -> Iterator[LintWarning]:
+    """Yield one warning for the talk and all slides without a duration, at the first of them."""
+    slides = [slide for slide in deck.slides if is_in_main_sequence(slide) and not slide.seconds]
+    subjects: list[str] = []
+    settings: list[str] = []
+    line, path = 1, deck.path
+    if not deck.seconds:
+        subjects.append("the talk")
+        settings.append("talk: {duration: 45min}")
+    elif slides:
+        line, path = slides[0].line, slides[0].path
+    if slides:
+        subjects.append(_describe_slides(slides))
+    if any(slide.is_generated_title for slide in slides):
+        settings.append("talk: {intro: 60s} for the title slide")
+    if not all(slide.is_generated_title for slide in slides):
+        settings.append("talk: {plan: 60s} on each slide")
+    if subjects:
+        message = f"there is no duration for {' or for '.join(subjects)}; add {', '.join(settings)}"
+        yield LintWarning(line, message, "plan", path)
+
+
+def _describe_slides(slides: Sequence[Slide]) -> str:
+    """Return a text such as "slide 2" or "slides 2-5, 9"."""
+    ranges: list[str] = []
+    for _, group in groupby(enumerate(slides), lambda pair: pair[1].number - pair[0]):
+        first, *later = (slide.number for _, slide in group)
+        ranges.append(f"{first}-{later[-1]}" if later else str(first))
+    return f"{'slide' if len(slides) == 1 else 'slides'} {', '.join(ranges)}"
 
 
 def _check_talk_duration(deck: Deck) -> Iterator[LintWarning]:
     planned = sum(slide.seconds for slide in deck.slides if is_in_main_sequence(slide))
-    if not deck.seconds:
-        yield LintWarning(1, "this talk has no duration; add talk: {duration: 45min}", "plan")
-    elif planned > deck.seconds:
+    if 0 < deck.seconds < planned:
         yield LintWarning(
             1,
             f"the slides are planned for {planned / 60:.1f} minutes, but the talk's "
@@ -378,8 +417,7 @@ def _known_languages() -> list[str]:
 CHECKS: Final = (
     _check_empty_slide,
     _check_word_count,
-    _check_notes,
-    _check_slide_planned_time,
+    _check_joined_quotes,
     _check_cues,
     _check_claims,
     _check_code_languages,

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from itertools import accumulate
 from typing import Final
 
 from markdown_it import MarkdownIt
+from markdown_it.rules_block.html_block import HTML_SEQUENCES
 from markdown_it.rules_core import StateCore
+from markdown_it.rules_inline import StateInline
 from markdown_it.token import Token
 from markdown_it.tree import SyntaxTreeNode
 from mdit_py_plugins.footnote import footnote_plugin
@@ -17,7 +18,13 @@ from msgspec.structs import replace
 from talk.deck.code_attributes import apply_attributes, split_language_and_attributes
 from talk.deck.grammar.tokens import DeckSource, quote_for_error
 from talk.deck.inline import InlineText, RawHtml, footnote_mark
-from talk.deck.limits import DEPTH_MAX, PARAGRAPH_CHARS_MAX, DeckLimitError, DeckSizeLimits
+from talk.deck.limits import (
+    BLOCK_DEPTH_MAX,
+    DEPTH_MAX,
+    PARAGRAPH_CHARS_MAX,
+    DeckLimitError,
+    DeckSizeLimits,
+)
 from talk.deck.model import Alignment, Block, BlockKind, StyledRun
 
 CONTROL_LANGUAGES: Final = ("live", "cue", "claim")
@@ -35,6 +42,12 @@ _MARKUP: Final = re.compile(r"[][*_`<&!\\~]")
 _ALERT: Final = re.compile(r"\[!(note|tip|important|warning|caution)\]", re.IGNORECASE)
 _INDENTED_ITEM: Final = re.compile(r"([ \t]+)(?:[-*+]|[0-9]{1,9}[.)])\s")
 _COMMENT_BEFORE_INDENTED_ITEM: Final = re.compile(r"-->\s*?\n" + _INDENTED_ITEM.pattern)
+_CONTAINERS: Final = ("list_item", "blockquote", "footnote_reference")
+_PARSER_DEPTH: Final = max(2 * BLOCK_DEPTH_MAX, DEPTH_MAX) + 2
+"""The depth at which markdown-it silently skips the remaining text. It counts a list as two levels.
+A deck must exceed its own limits first, because those are reported.
+"""
+_INLINE_TOO_DEEP: Final = f"Markdown is nested more than {DEPTH_MAX} levels deep"
 Content = Block | RawHtml
 
 
@@ -114,6 +127,7 @@ def _parse_text_node(
 
 def _parse_html_block(source: DeckSource, html: str, line: int, depth: int) -> list[Content]:
     """Split an HTML block into its leading comments and the text between its tags."""
+    _check_html_is_closed(source, html, line)
     content: list[Content] = []
     while html.lstrip().startswith("<!--"):
         comment, end, html = html.partition("-->")
@@ -126,6 +140,19 @@ def _parse_html_block(source: DeckSource, html: str, line: int, depth: int) -> l
     if html.strip():
         content += _parse_text_node(source, _parse_inline(html, line), "text", depth, line)
     return content
+
+
+def _check_html_is_closed(source: DeckSource, html: str, line: int) -> None:
+    """Reject an element such as `<style>` without its end, because it absorbs all later slides."""
+    html = html.lstrip()
+    if html.startswith("<!--"):
+        return  # `parse_comment` reports an unclosed comment.
+    for start, end, _ in HTML_SEQUENCES:
+        if start.search(html):
+            ends_at_blank_line = end.search("")
+            if not ends_at_blank_line and not end.search(html):
+                raise source.error(line, f"{quote_for_error(html.split()[0])} is never closed")
+            return
 
 
 def _parse_list(source: DeckSource, node: SyntaxTreeNode, depth: int) -> list[Content]:
@@ -167,7 +194,7 @@ def _as_block_quote(block: Block) -> Block:
         lines = ((marker, *lines[0]), *lines[1:])
     if lines and len(lines[0]) == 1 and (alert := _ALERT.fullmatch(lines[0][0][0])):
         label: StyledRun = (f"{alert[1].capitalize()}:", "strong")
-        lines = ((label,), *lines[1:])
+        lines = (join_lines(((label,), *lines[1:2])), *lines[2:])
     return Block("quote", lines, line=block.line, links=block.links)
 
 
@@ -213,6 +240,17 @@ def join_lines(lines: tuple[tuple[StyledRun, ...], ...]) -> tuple[StyledRun, ...
     return tuple(run for runs in lines for run in (space, *runs))[1:]
 
 
+def is_fence_closed(node: SyntaxTreeNode) -> bool:
+    first, end = node.map or (0, 0)
+    return end - first >= len(node.content.removesuffix("\n").split("\n")) * bool(node.content) + 2
+
+
+def _absorbs_other_blocks(node: SyntaxTreeNode) -> bool:
+    """Return whether a code block lacks its closing fence, or ends only at that of a later block."""
+    opens_another = re.search(rf"^{node.markup}\w", node.content, re.MULTILINE)
+    return opens_another is not None or not is_fence_closed(node)
+
+
 def _parse_code_block(source: DeckSource, node: SyntaxTreeNode, depth: int) -> Block:
     block_language = code_block_language(node) if node.type == "fence" else ""
     if block_language in CONTROL_LANGUAGES:
@@ -220,6 +258,9 @@ def _parse_code_block(source: DeckSource, node: SyntaxTreeNode, depth: int) -> B
             first_line_number(node),
             f"a {block_language} block must be outside of lists and quotations",
         )
+    if node.type == "fence" and _absorbs_other_blocks(node):
+        message = f"this code block contains the text after it; close it with {node.markup}"
+        source.warn(first_line_number(node), message)
     text = node.content.expandtabs(4).rstrip("\n")
     rows = (row.rstrip() for row in text.split("\n"))
     lines: tuple[tuple[StyledRun, ...], ...] = tuple(((row, "code"),) for row in rows)
@@ -244,7 +285,7 @@ class _BoundedTokenList(list[Token]):
 def _check_paragraph_limits(tokens: list[Token], budget: DeckSizeLimits) -> None:
     """Reject text that would take the inline parser too long to process."""
     for token in tokens:
-        line = token.map[0] + 1 if token.map else 1
+        line = _first_line(token)
         if token.type == "html_block" and not _is_one_comment(token.content):
             budget.count_usage("markup", len(_MARKUP.findall(token.content)), line)
         if token.type != "inline":
@@ -260,12 +301,51 @@ def _is_one_comment(html: str) -> bool:
     return html.lstrip().startswith("<!--") and not html.partition("-->")[2].strip()
 
 
-def _check_nesting(tokens: list[Token], line: int = 1) -> None:
-    if any(depth > DEPTH_MAX for depth in accumulate(token.nesting for token in tokens)):
-        raise DeckLimitError(f"Markdown is nested more than {DEPTH_MAX} levels deep", line)
+def _check_block_nesting(tokens: list[Token]) -> None:
+    depth = 0
     for token in tokens:
-        if token.children:
-            _check_nesting(token.children, token.map[0] + 1 if token.map else line)
+        if token.type.rpartition("_")[0] in _CONTAINERS:
+            depth += token.nesting
+        if depth > BLOCK_DEPTH_MAX:
+            raise DeckLimitError(
+                f"lists, block quotes and footnotes are nested more than {BLOCK_DEPTH_MAX} levels "
+                "deep; remove a level",
+                _first_line(token),
+            )
+
+
+def _first_line(token: Token) -> int:
+    return token.map[0] + 1 if token.map else 1
+
+
+def _parse_paragraphs(state: StateCore) -> None:
+    """Parse the inline markup of each paragraph, heading and cell. Raises `DeckLimitError`."""
+    for token in state.tokens:
+        if token.type != "inline":
+            continue
+        try:
+            token.children = state.md.inline.parse(token.content, state.md, state.env, [])
+            _check_inline_nesting(token.children)
+        except DeckLimitError as error:
+            raise DeckLimitError(str(error), _first_line(token) + error.line - 1) from None
+
+
+def _check_inline_nesting(tokens: list[Token]) -> None:
+    """Raise `DeckLimitError` with a line that is counted from the start of the paragraph."""
+    depth, line = 0, 1
+    for token in tokens:
+        depth += token.nesting
+        line += token.type in ("softbreak", "hardbreak")
+        if depth > DEPTH_MAX:
+            raise DeckLimitError(_INLINE_TOO_DEEP, line)
+        _check_inline_nesting(token.children or [])
+
+
+def _check_bracket_nesting(state: StateInline, _is_lookahead: bool) -> bool:
+    """Limit the open brackets, which leave no tokens. This inline rule never matches any text."""
+    if state.level > DEPTH_MAX:
+        raise DeckLimitError(_INLINE_TOO_DEEP, state.src.count("\n", 0, state.pos) + 1)
+    return False
 
 
 def parse_markdown(text: str, budget: DeckSizeLimits | None = None) -> SyntaxTreeNode:
@@ -274,7 +354,6 @@ def parse_markdown(text: str, budget: DeckSizeLimits | None = None) -> SyntaxTre
     used.count_usage("characters", len(text))
     used.count_usage("lines", text.count("\n"))
     tokens = _create_parser(used).parse(_indent_list_comments(text))
-    _check_nesting(tokens)
     _count_table_cells(tokens, text)
     return SyntaxTreeNode(tokens)
 
@@ -288,13 +367,17 @@ def _count_table_cells(tokens: list[Token], text: str) -> None:
             token.meta["cells"] = len(re.split(r"(?<!\\)\|", row))
 
 
+def parse_title(source: DeckSource, text: str, line: int) -> tuple[StyledRun, ...]:
+    """Parse a title from the front matter. Raises `DeckLimitError`."""
+    return join_lines(_text_without_comments(source, _parse_inline(text, line), line).lines)
+
+
 def _parse_inline(text: str, line: int) -> SyntaxTreeNode:
-    """Parse the text in an HTML block as a paragraph. Raises `DeckLimitError`."""
+    """Parse the text in an HTML block or a setting as a paragraph. Raises `DeckLimitError`."""
     try:
         tokens = _create_parser(DeckSizeLimits()).parseInline(text.strip())
-        _check_nesting(tokens)
     except DeckLimitError as error:
-        raise DeckLimitError(str(error), line) from None
+        raise DeckLimitError(str(error), line + error.line - 1) from None
     return SyntaxTreeNode(tokens)
 
 
@@ -303,12 +386,16 @@ def _create_parser(budget: DeckSizeLimits) -> MarkdownIt:
         state.tokens = _BoundedTokenList(budget)
 
     def check_paragraphs(state: StateCore) -> None:
+        _check_block_nesting(state.tokens)
         _check_paragraph_limits(state.tokens, budget)
 
-    markdown = MarkdownIt("commonmark").enable(["table", "strikethrough"]).use(front_matter_plugin)
+    markdown = MarkdownIt("commonmark", {"maxNesting": _PARSER_DEPTH})
+    markdown.enable(["table", "strikethrough"]).use(front_matter_plugin)
     markdown.use(footnote_plugin, inline=False, move_to_end=False)
     markdown.core.ruler.before("block", "count_tokens", count_tokens)
     markdown.core.ruler.before("inline", "check_paragraphs", check_paragraphs)
+    markdown.core.ruler.at("inline", _parse_paragraphs)
+    markdown.inline.ruler.before("text", "check_bracket_nesting", _check_bracket_nesting)
     return markdown
 
 

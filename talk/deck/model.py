@@ -331,6 +331,18 @@ class Slide(Struct, frozen=True):
     """Name of the part of the talk that this slide starts."""
     note_steps: tuple[int, ...] = ()
     """For each paragraph of the notes, the step that the last pause before it reveals."""
+    title_runs: tuple[StyledRun, ...] = ()
+    """The text of `title` with its styles. It can be empty for a title without styles."""
+    subtitle_runs: tuple[StyledRun, ...] = ()
+    """The text of `subtitle` with its styles. It can be empty for a subtitle without styles."""
+
+    @property
+    def styled_title(self) -> tuple[StyledRun, ...]:
+        return _with_styles(self.title, self.title_runs)
+
+    @property
+    def styled_subtitle(self) -> tuple[StyledRun, ...]:
+        return _with_styles(self.subtitle, self.subtitle_runs)
 
     def cue_steps(self, step_type: type[_StepT]) -> list[_StepT]:
         """Return the steps of one type from all of the slide's cues, in order."""
@@ -375,6 +387,13 @@ class Slide(Struct, frozen=True):
         only_writes = all(action.verb == "write" for action in slide_actions(self))
         has_results = self.claims or diagrams_of(self) or self.cue_steps(Say) or not only_writes
         return self.need is not None and not has_results
+
+
+def _with_styles(text: str, runs: tuple[StyledRun, ...]) -> tuple[StyledRun, ...]:
+    """Return `runs` if they spell the text. A copy of a slide can have another title."""
+    if not text:
+        return ()
+    return runs if line_text(runs) == text else ((text, ""),)
 
 
 def slide_actions(slide: Slide) -> list[Act]:

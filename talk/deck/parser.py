@@ -41,9 +41,11 @@ from talk.deck.markdown import (
     FILE,
     code_block_language,
     first_line_number,
+    is_fence_closed,
+    join_lines,
     parse_content,
     parse_markdown,
-    plain_text,
+    parse_title,
     styled_lines,
 )
 from talk.deck.model import (
@@ -55,6 +57,7 @@ from talk.deck.model import (
     StyledRun,
     diagrams_of,
     is_in_main_sequence,
+    line_text,
 )
 from talk.deck.slide_draft import DeckParseState, SlideDraft
 from talk.deck.vocabulary import LIVES, ActionSyntax, DiagramKind
@@ -184,6 +187,7 @@ class _DeckParser:
         self._load = load
         self._settings: dict[str, DeckSetting] = {}
         self._front: dict[str, DeckSetting] = {}
+        self._front_titles: dict[str, tuple[StyledRun, ...]] = {"title": (), "sub_title": ()}
         self._slides: list[Slide] = []
         self._draft = SlideDraft(context, 1)
         self._deck_state = DeckParseState()
@@ -265,7 +269,7 @@ class _DeckParser:
                     )
                 self._end_slide(line)
             case "heading" if node.markup in ("=", "-"):
-                self._add_title(plain_text(styled_lines(source, node)), line, node.markup)
+                self._add_title(join_lines(styled_lines(source, node)), line, node.markup)
             case "fence" if code_block_language(node) in CONTROL_LANGUAGES:
                 self._parse_control_block(node, line)
             case "fence" if is_file_block and "path:" in node.content:
@@ -331,7 +335,7 @@ class _DeckParser:
             file=path,
         )
 
-    def _add_title(self, text: str, line: int, underline: str) -> None:
+    def _add_title(self, text: tuple[StyledRun, ...], line: int, underline: str) -> None:
         options = self._front["options"].value if "options" in self._front else ()
         if "implicit_slide_ends=true" in options and not self._draft.accepts_title:
             self._end_slide(line)
@@ -352,6 +356,8 @@ class _DeckParser:
             raise source.error(line, "an included file cannot have front matter")
         for setting in parse_front_matter(source, node.content, self._context.collect_errors):
             self._front[setting.key] = setting
+            if setting.key in self._front_titles:
+                self._front_titles[setting.key] = parse_title(source, setting.text, setting.line)
 
     def _parse_control_block(self, node: SyntaxTreeNode, line: int) -> None:
         source, name = self._context.source, code_block_language(node)
@@ -359,8 +365,7 @@ class _DeckParser:
             raise source.error(
                 line, f"unexpected text after ```{name}; put all parameters inside the block"
             )
-        first, end = node.map or (0, 0)
-        if end - first < len(node.content.removesuffix("\n").split("\n")) * bool(node.content) + 2:
+        if not is_fence_closed(node):
             raise source.error(line, f"this {name} block is never closed; close it with ```")
         lines = [(line + 1 + n, text) for n, text in enumerate(node.content.split("\n"))]
         match name:
@@ -437,6 +442,7 @@ class _DeckParser:
         fallback = self._settings["fallback"].text if "fallback" in self._settings else ""
         node_choice = self._settings.get("node_choice")
         front = {key: self._front[key].text for key in self._front if key != "options"}
+        front |= {key: line_text(runs) for key, runs in self._front_titles.items()}
         intro = (self._build_title_slide(front),) if self._has_title_slide else ()
         title = front.get("title", "") or next((s.title for s in self._slides if s.title), "")
         author = front.get("author", "") or front.get("authors", "")
@@ -487,6 +493,8 @@ class _DeckParser:
             seconds=self._setting_in_seconds("intro"),
             line=1,
             path=self._context.source.path,
+            title_runs=self._front_titles["title"],
+            subtitle_runs=self._front_titles["sub_title"],
         )
 
 

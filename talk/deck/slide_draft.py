@@ -25,7 +25,9 @@ from talk.deck.model import (
     Hold,
     Predicate,
     Slide,
+    StyledRun,
     Wait,
+    line_text,
 )
 from talk.deck.notes import split_paragraphs
 from talk.deck.vocabulary import BEAM
@@ -72,7 +74,7 @@ class SlideDraft:
         """Whether the slide has any content, including commands."""
         self.has_content = False
         """Whether the slide has text or a `live`, `cue` or `claim` block."""
-        self._titles: list[str] = []
+        self._titles: list[tuple[StyledRun, ...]] = []
         self._blocks: list[Block] = []
         self._footnotes: list[Block] = []
         self._step = 0
@@ -118,12 +120,13 @@ class SlideDraft:
 
     # --- text --------------------------------------------------------------------------------------
 
-    def add_title(self, text: str, line: int, underline: str) -> None:
+    def add_title(self, runs: tuple[StyledRun, ...], line: int, underline: str) -> None:
         """Add a title or subtitle. `underline` is the character below the heading, `=` or `-`."""
         if self.accepts_title:
             self._record_content_location(line)
-            self._titles.append(text)
+            self._titles.append(runs)
             return
+        text = line_text(runs)
         advice = "end the previous slide with <!-- end_slide -->"
         if underline == "-":
             advice += ", or leave an empty line above the ---"
@@ -132,12 +135,12 @@ class SlideDraft:
                 line, f"{quote_for_error(text)} would be a second title; {advice}"
             )
         if not self._titles and underline == "=":
-            self._titles.append(text)
+            self._titles.append(runs)
             return
         self._source.warn(
             line, f"{quote_for_error(text)} is shown as a heading; to make it a title, {advice}"
         )
-        self.add_blocks([Block("heading", (((text, ""),),), line=line)], line)
+        self.add_blocks([Block("heading", (runs,), line=line)], line)
 
     @property
     def accepts_title(self) -> bool:
@@ -310,7 +313,7 @@ class SlideDraft:
                     "start it with `speaker_note: |` to make it a note, or with `//` to keep it"
                 )
                 source.warn(line, f"this comment is ignored; {advice}")
-        titles = (*self._titles, "", "")
+        title, subtitle, *_ = (*self._titles, (), ())
         settings = self._settings
         plan, appendix = settings.get("plan"), settings.get("appendix")
         notes = {
@@ -318,8 +321,8 @@ class SlideDraft:
         }
         return Slide(
             number,
-            titles[0],
-            titles[1],
+            line_text(title),
+            line_text(subtitle),
             (*self._blocks, *self._footnotes_with_reveal_steps()),
             self._step,
             tuple(self._lives),
@@ -341,6 +344,8 @@ class SlideDraft:
             self.path,
             str(settings["part"].value) if "part" in settings else "",
             note_steps=tuple(step for step, text in notes.items() for _ in split_paragraphs(text)),
+            title_runs=title,
+            subtitle_runs=subtitle,
         )
 
     def _footnotes_with_reveal_steps(self) -> list[Block]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from talk.deck.limits import replace_control_chars
+from talk.deck.markdown import join_lines
 from talk.deck.model import Block, Deck, Slide, StyledRun, line_text
 
 
@@ -35,7 +36,8 @@ def with_heading_as_title(slide: Slide) -> Slide:
     """
     if slide.title or not slide.blocks or slide.blocks[0].kind != "heading":
         return slide
-    return replace(slide, title=slide_title(slide), blocks=slide.blocks[1:])
+    runs = join_lines(slide.blocks[0].lines)
+    return replace(slide, title=line_text(runs), title_runs=runs, blocks=slide.blocks[1:])
 
 
 def with_speaker(deck: Deck, *, speaker: str, event: str) -> Deck:

@@ -52,6 +52,15 @@ def footnotes_html(slide: Slide) -> str:
     return "".join(notes)
 
 
+def title_html(runs: Iterable[StyledRun]) -> str:
+    """Convert a title to HTML with its emphasis, but without links."""
+    parts: list[str] = []
+    for text, style in runs:
+        tag = _TAGS.get(style)
+        parts.append(f"<{tag}>{escape(text)}</{tag}>" if tag else escape(text))
+    return "".join(parts)
+
+
 def notes_html(notes: str) -> str:
     """Convert speaker notes to paragraphs. Text in backticks is code, and URLs become links."""
     paragraphs = (" ".join(part.split()) for part in re.split(r"\n\s*\n", notes.strip()))

@@ -38,7 +38,7 @@ def test_notebook_has_the_text_and_the_measured_claims() -> None:
     deck = read(GOOD.replace("A short road", "A <short> *road* | x"))
     report = asyncio.run(check_deck(deck, SimulatedBackend(1), lambda _slide: None))
     text = render_notebook(report, seed=1, with_notes=True)
-    assert text.startswith("# A <short> *road* | x\n"), "Livebook shows titles verbatim"
+    assert text.startswith("# A <short> road | x\n"), "Livebook shows titles verbatim"
     assert summary_line(report) in text
     assert all(f"* {result.text}: " in text for result in report.claims)
     assert "1. Somebody noticed." in text

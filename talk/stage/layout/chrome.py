@@ -2,17 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from textwrap import shorten
 from typing import Final
 
 from msgspec.structs import replace
 
-from talk.deck.model import Slide
+from talk.deck.model import Slide, StyledRun
 from talk.pictures.slide import BEAM_LABEL, MODEL_LABEL, is_replay
 from talk.pictures.tiles import paint_centred, supports_half_blocks
+from talk.stage.layout.lines import (
+    SUBTITLE_INKS,
+    TITLE_INKS,
+    Line,
+    Span,
+    draw_lines,
+    line_width,
+    to_line,
+)
 from talk.stage.layout.scene import SlideScene
 from tui.draw.frame import Frame, NextColumn, NextRow, StyledText
 from tui.draw.panel import Box, first_fitting, fit
+from tui.screens.panels.wrapping import SpanCursor
 from tui.view.format import format_stopwatch
 from tui.view.text_width import text_width
 
@@ -26,15 +37,18 @@ _PART_WIDTH_MIN: Final = 36
 _SOURCE_FILLS: Final = {MODEL_LABEL: "accent", BEAM_LABEL: "gossip"}
 
 
-def paint_title(frame: Frame, stage: SlideScene, title: str, subtitle: str = "") -> NextRow:
+def paint_title(
+    frame: Frame, stage: SlideScene, title: Sequence[StyledRun], subtitle: Sequence[StyledRun] = ()
+) -> NextRow:
     """Draw the title bar, and return the first row below it."""
     box = Box(LEFT, 0, frame.width - 2 * LEFT, 3 if subtitle else 2)
     fill = "bar.bg" if supports_half_blocks(stage.scene) else ""
     for y in range(box.height):
         frame.text(0, y, " " * frame.width, bg=fill)
-    paint_centred(frame, box, 1, title, "title", bg=fill, bold=True)
+    _paint_title_row(frame, box, 1, [Span(text, TITLE_INKS[style]) for text, style in title], fill)
     if subtitle:
-        paint_centred(frame, box, 2, subtitle, "accent", bg=fill)
+        line = [Span(text, SUBTITLE_INKS[style]) for text, style in subtitle]
+        _paint_title_row(frame, box, 2, line, fill)
     if not fill:
         frame.text(LEFT, box.bottom, "─" * box.width, "accent")
     elif frame.height >= ROOMY:
@@ -43,6 +57,15 @@ def paint_title(frame: Frame, stage: SlideScene, title: str, subtitle: str = "")
         frame.text(0, 0, "▄" * frame.width, fill)
         frame.text(0, box.bottom, "▀" * frame.width, fill)
     return box.bottom + 1
+
+
+def _paint_title_row(frame: Frame, box: Box, y: int, line: Line, fill: str) -> None:
+    """Draw styled text in row `y`, centred between the sides of `box` and truncated to its width."""
+    if line_width(line) > box.width:
+        line = to_line(SpanCursor(line).take(box.width - 1))
+        line.append(Span("…", line[-1].ink))
+    filled = [Span(text, ink._replace(bg=fill)) for text, ink in line]
+    draw_lines(frame, [filled], box.x + (box.width - line_width(line)) // 2, y, y + 1)
 
 
 def format_slide_position(slide: Slide, slide_count: int) -> str:

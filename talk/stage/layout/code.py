@@ -6,8 +6,9 @@ from typing import Final
 
 from talk.deck.model import Block, line_text
 from talk.pictures.code import highlight_syntax
-from talk.stage.layout.lines import Line, Span, block_width, line_width, plain_text, split_at_width
+from talk.stage.layout.lines import Line, Span, block_width, line_width, plain_text, to_line
 from tui.draw.frame import CellStyle
+from tui.screens.panels.wrapping import SpanCursor
 from tui.view.text_width import text_width
 
 BACKGROUND: Final = "sheet.bg"
@@ -58,13 +59,17 @@ def _wrap_code(line: Line, width: int) -> list[Line]:
     """Wrap a line of code into rows. Each row ends after its last space if that space is in the
     second half of the row. Otherwise, the row is cut at `width`.
     """
+    if line_width(line) <= width:
+        return [line]
     text = plain_text(line)
     indent = " " * min(len(text) - len(text.lstrip(" ")), width // 4)
+    rest = SpanCursor(line)
     rows: list[Line] = []
-    while line_width(line) > width:
-        head = plain_text(split_at_width(line, width)[0])
+    prefix: Line = []
+    while rest.width > (room := width - line_width(prefix)):
+        head = rest.peek(room)
         after_space = text_width(head[: head.rfind(" ") + 1])
-        row, rest = split_at_width(line, after_space if after_space > width // 2 else width)
-        rows.append(row)
-        line = [Span(indent + CONTINUATION, CellStyle("faint")), *rest]
-    return [*rows, line]
+        ends_at_space = line_width(prefix) + after_space > width // 2
+        rows.append([*prefix, *to_line(rest.take(after_space if ends_at_space else room))])
+        prefix = [Span(indent + CONTINUATION, CellStyle("faint"))]
+    return [*rows, [*prefix, *to_line(rest.take(room))]]

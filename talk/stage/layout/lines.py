@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from talk.deck.model import Style, StyledRun
 from tui.draw.frame import CellStyle, Frame, NextRow, intern_style
-from tui.screens.panels.wrapping import split_spans, wrap_words
+from tui.screens.panels.wrapping import wrap_words
 from tui.view.text_width import text_width
 
 
@@ -28,6 +28,15 @@ INKS: Final[dict[Style, CellStyle]] = {
     "strike": CellStyle("faint", mark="strike"),
     "image": CellStyle("faint"),
     "note": CellStyle("faint"),
+}
+TITLE_INKS: Final[dict[Style, CellStyle]] = INKS | {
+    "": CellStyle("title", bold=True),
+    "strong": CellStyle("accent", bold=True),
+}
+"""The styles in a title. All of a title is bold, so emphasis needs another colour."""
+SUBTITLE_INKS: Final[dict[Style, CellStyle]] = INKS | {
+    "": CellStyle("accent"),
+    "em": CellStyle("title"),
 }
 WRAP_MIN: Final = 4
 """Smallest width to which text is wrapped."""
@@ -65,22 +74,25 @@ def centre_block(lines: Sequence[Line], width: int) -> list[Line]:
 
 
 def wrap(
-    lines: Iterable[Sequence[StyledRun]], width: int, base_style: CellStyle = INKS[""]
+    lines: Iterable[Sequence[StyledRun]],
+    width: int,
+    base_style: CellStyle = INKS[""],
+    inks: Mapping[Style, CellStyle] = INKS,
 ) -> list[Line]:
     """Wrap a paragraph at spaces. `base_style` is the style of text that has no style of its own.
 
     A word that is wider than `width` is broken, as is text in a script without spaces.
     """
     spaced: list[Line] = []
-    for word in _split_words(lines, base_style):
+    for word in _split_words(lines, base_style, inks):
         if spaced:
             ink = word[0].ink if word[0].ink == spaced[-1][-1].ink else base_style
             spaced.append([Span(" ", ink)])
         spaced.append(word)
-    return [_to_line(spans) for spans in wrap_words(spaced, max(WRAP_MIN, width))]
+    return [to_line(spans) for spans in wrap_words(spaced, max(WRAP_MIN, width))]
 
 
-def _to_line(spans: Iterable[tuple[str, CellStyle]]) -> Line:
+def to_line(spans: Iterable[tuple[str, CellStyle]]) -> Line:
     return [Span(text, ink) for text, ink in spans]
 
 
@@ -93,7 +105,7 @@ def wrap_balanced(
     greedy = wrap(lines, width, base_style)
     if len(greedy) < 2:
         return greedy
-    narrowest = max(block_width(_split_words(lines, base_style)), width // 3)
+    narrowest = max(block_width(_split_words(lines, base_style, INKS)), width // 3)
     layouts = (wrap(lines, narrower, base_style) for narrower in range(narrowest, width))
 
     def cost(layout: list[Line]) -> tuple[int, int]:
@@ -103,7 +115,9 @@ def wrap_balanced(
     return min([greedy, *(layout for layout in layouts if len(layout) == len(greedy))], key=cost)
 
 
-def _split_words(lines: Iterable[Sequence[StyledRun]], base_style: CellStyle) -> list[Line]:
+def _split_words(
+    lines: Iterable[Sequence[StyledRun]], base_style: CellStyle, inks: Mapping[Style, CellStyle]
+) -> list[Line]:
     """Split styled text at spaces. A word has several spans if the style changes within it."""
     words: list[Line] = []
     for runs in lines:
@@ -113,14 +127,8 @@ def _split_words(lines: Iterable[Sequence[StyledRun]], base_style: CellStyle) ->
                 if index:
                     words.append([])
                 if part:
-                    words[-1].append(Span(part, INKS[style] if style else base_style))
+                    words[-1].append(Span(part, inks[style] if style else base_style))
     return [word for word in words if word]
-
-
-def split_at_width(line: Line, width: int) -> tuple[Line, Line]:
-    """Split a line into the longest part that fits in `width`, and the rest."""
-    head, rest = split_spans(line, width)
-    return _to_line(head), _to_line(rest)
 
 
 def draw_lines(frame: Frame, lines: Sequence[Line], x: int, y: int, end_y: int) -> NextRow:

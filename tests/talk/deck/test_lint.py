@@ -170,11 +170,28 @@ def test_misspelled_block_language_gets_a_suggestion(written: str, meant: str) -
 
 
 def test_warnings_name_their_source_file() -> None:
-    text = HEAD + "a\n<!-- end_slide -->\n<!-- include: more.md -->\n<!-- end_slide -->\nb\n"
-    found = lint(read(text, more="\nc\n"))
-    notes = [(warning.path, warning.line) for warning in found if warning.kind == "note"]
-    assert notes == [("deck.md", 10), ("more.md", 2), ("deck.md", 14)]
+    text = HEAD + "> a\n> b\n<!-- end_slide -->\n<!-- include: more.md -->\n"
+    found = lint(read(text, more="\n> c\n> d\n"))
+    quotes = [(warning.path, warning.line) for warning in found if warning.kind == "joined"]
+    assert quotes == [("deck.md", 10), ("more.md", 2)]
     assert str(found[0]).startswith("deck.md:10: ")
+
+
+@pytest.mark.parametrize(
+    ("quote", "is_joined"),
+    [("> a\n> b", True), ("> a\nb", True), ("> [!tip]\n> a\n> b", True), ("- > a\n  > b", True),
+     ("> a\n>\n> b", False), ("> [!tip]\n> a", False), ("> - a\n> - b", False), ("a\nb", False)],
+)  # fmt: skip
+def test_joined_lines_of_a_block_quote_are_reported(quote: str, is_joined: bool) -> None:
+    assert [each.line for each in lint(read(quote)) if each.kind == "joined"] == [1] * is_joined
+
+
+def test_missing_notes_and_durations_are_each_reported_once() -> None:
+    slides = ["a\n", "b\n", "c\n", f"d\n{OF_SLIDE}", "e\n"]
+    duration, note = lint(read("<!-- end_slide -->\n".join(slides)))
+    assert (duration.kind, duration.line, note.kind, note.line) == ("plan", 1, "note", 3)
+    assert "slides 1-3, 5" in duration.message
+    assert "slides 2-3, 5" in note.message
 
 
 @pytest.mark.parametrize(

@@ -6,10 +6,11 @@ import re
 import textwrap
 from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
-from typing import Final, TypeVar
+from itertools import accumulate, groupby
+from typing import Final, Generic, TypeVar
 
 from tui.draw.panel import fit
-from tui.view.text_width import clip, is_narrow, text_width, to_cells
+from tui.view.text_width import is_narrow, text_width, to_cells
 
 T = TypeVar("T")
 _UNIT_SPACE: Final = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|[kMG]?B|%)(?![\w-]))")
@@ -91,18 +92,23 @@ def wrap_words(words: Iterable[Sequence[tuple[str, T]]], width: int) -> list[lis
     lines: list[list[tuple[str, T]]] = []
     line: list[tuple[str, T]] = []
     gap: list[tuple[str, T]] = []
+    used = 0
     for word in words:
         if all(text.isspace() for text, _ in word):
             gap += word
             continue
-        if line and spans_width([*line, *gap, *word]) > width:
+        if line and used + spans_width(gap) + spans_width(word) > width:
             lines.append(line)
-            line, gap = [], []
+            line, gap, used = [], [], 0
         line += [*gap, *word]
+        used += spans_width(gap) + spans_width(word)
         gap = []
-        while spans_width(line) > width:
-            head, line = split_spans(line, width)
-            lines.append(head)
+        if used > width:
+            rest = SpanCursor(line)
+            while rest.width > width:
+                lines.append(rest.take(width))
+            used = rest.width
+            line = rest.take(used)
     if line:
         lines.append(line)
     return lines
@@ -112,23 +118,39 @@ def spans_width(spans: Sequence[tuple[str, T]]) -> int:
     return sum(text_width(text) for text, _ in spans)
 
 
-def split_spans(
-    spans: Sequence[tuple[str, T]], width: int
-) -> tuple[list[tuple[str, T]], list[tuple[str, T]]]:
-    """Split styled text into the longest part that fits in `width` cells, and the rest. The first
-    part has at least one character, so that repeated splitting ends.
+class SpanCursor(Generic[T]):
+    """Cuts styled text into rows. It measures each character once and never copies the rest, so a
+    long text takes linear time.
     """
-    for index, (text, style) in enumerate(spans):
-        if text_width(text) > width:
-            head = clip(text, max(0, width))
-            if not head and not index:
-                head = text[:1]
-            rest = list(spans[index + 1 :])
-            if head != text:
-                rest.insert(0, (text[len(head) :], style))
-            return [*spans[:index], (head, style)], rest
-        width -= text_width(text)
-    return list(spans), []
+
+    def __init__(self, spans: Sequence[tuple[str, T]]) -> None:
+        self._text = "".join(text for text, _ in spans)
+        self._styles = [style for text, style in spans for _ in text]
+        self._columns = [0, *accumulate(map(text_width, self._text))]
+        """The column at which each character starts, followed by the total width."""
+        self._position = 0
+
+    @property
+    def width(self) -> int:
+        """The number of cells that the remaining text takes."""
+        return self._columns[-1] - self._columns[self._position]
+
+    def peek(self, width: int) -> str:
+        """Return the longest start of the remaining text that fits in `width` cells. It has at least
+        one character if any remains, so that repeated cutting ends.
+        """
+        last_column = self._columns[self._position] + width
+        end = self._position + 1
+        while end < len(self._text) and self._columns[end + 1] <= last_column:
+            end += 1
+        return self._text[self._position : end]
+
+    def take(self, width: int) -> list[tuple[str, T]]:
+        """Remove the text that `peek` returns, and return it with its styles."""
+        start = self._position
+        self._position += len(self.peek(width))
+        runs = groupby(range(start, self._position), self._styles.__getitem__)
+        return [("".join(self._text[index] for index in run), style) for style, run in runs]
 
 
 def wrap_items(items: list[T], width_of: Callable[[T], int], width: int, gap: int) -> list[list[T]]:
