@@ -5,11 +5,19 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Coroutine
 from functools import partial
+from typing import Final
 
+from textual._keyboard_protocol import MODIFIER_FUNCTIONAL_KEYS
 from textual.app import App
+from textual.events import Event, Key
 from textual.timer import Timer, TimerCallback
 
 from cluster.errors import ExitStatus
+
+MODIFIER_KEYS: Final = frozenset(
+    (*MODIFIER_FUNCTIONAL_KEYS, "caps_lock", "num_lock", "scroll_lock")
+)
+"""Keys that only change other keys. The kitty keyboard protocol reports them as key presses."""
 
 
 class FullScreenApp(App[int]):
@@ -19,6 +27,12 @@ class FullScreenApp(App[int]):
     """The error that ended the app. `exit_status` raises it after the terminal is restored."""
     is_interrupted = False
     """Whether a signal or Ctrl-C has asked the whole program to end, and not only this app."""
+
+    async def on_event(self, event: Event) -> None:
+        """Drop the press of a modifier key, so that no binding, screen or prompt receives it."""
+        if isinstance(event, Key) and event.key.rpartition("+")[2] in MODIFIER_KEYS:
+            return
+        await super().on_event(event)
 
     def leave(self) -> None:
         """Stop everything that the app has started, and exit."""

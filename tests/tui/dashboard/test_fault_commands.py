@@ -5,6 +5,7 @@ connected to, and in read-only views.
 from __future__ import annotations
 
 import pytest
+from textual._xterm_parser import XTermParser
 
 from tests.tui.headless import (
     FakeHands,
@@ -68,6 +69,24 @@ async def test_fault_on_an_attached_cluster_needs_confirmation() -> None:
         await see_text(pilot, CANCELLED)
     assert hands.done[:2] == ["isolate n1", "undo"]
     assert "cut n1 n2" not in hands.done
+
+
+async def test_modifier_key_does_not_answer_a_confirmation() -> None:
+    hands = ready()
+    app = dashboard(
+        DEAD, hands=hands, options=DashboardOptions(screen="overview", inspected_cluster=True)
+    )
+    # Shift, Ctrl, AltGr, Caps Lock, Shift with Num Lock, and Y, in the kitty keyboard protocol.
+    codes = ("57441;2", "57442;5", "57453", "57358;65", "57360;2", "121;2;89")
+    async with app.run_test(size=(80, 24)) as pilot:
+        await see_cluster(pilot)
+        await pilot.press("down", "i")
+        for code in codes:
+            assert app.faults.awaits_confirmation, f"answered before {code}"
+            (key,) = XTermParser().feed(f"\x1b[{code}u")
+            app.post_message(key)
+            await pilot.pause()
+        await see(pilot, lambda: hands.done == ["isolate n1"])
 
 
 @pytest.mark.slow
