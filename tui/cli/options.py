@@ -296,11 +296,13 @@ def create_browser_page(
     title: str,
     *,
     allow_faults: bool = False,
+    is_demo: bool = False,
     simulated: bool = False,
     recording_path: str = "",
 ) -> DashboardPage | None:
     """Create the browser version of the dashboard, or return None if `--serve` wasn't given. If
-    `allow_faults` is true, viewers with a token can inject faults.
+    `allow_faults` is true, viewers with a token can inject faults. Only the demo and a simulation,
+    which have generated data, can be watched without a token.
     """
     if args.serve is None and args.host is not None:
         raise OptionError("--host requires --serve PORT")
@@ -314,6 +316,7 @@ def create_browser_page(
         args.host or HERE,
         args.serve,
         title,
+        is_public=is_demo or simulated,
         can_inject_faults=allow_faults,
         simulated=simulated,
         appearance=appearance_from_args(args, query_terminal=False),

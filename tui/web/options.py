@@ -36,6 +36,8 @@ class SiteOptions(Struct, frozen=True):
     """Path of the recording that each viewer reads, or an empty string if the dashboard sends the
     facts. The path is URL-quoted, because a file name might not be valid UTF-8.
     """
+    viewing_token: str = ""
+    """Token that a read-only viewer of a dashboard needs. If it is empty, anyone can watch."""
 
 
 class ViewerOptions(Struct, frozen=True):

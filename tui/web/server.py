@@ -4,9 +4,12 @@ The page's script and the protocol for viewer processes come from textual-serve.
 supplies its own page and routes, because the textual-serve server doesn't check request origins,
 loads a font from a third party, and prints to the terminal that shows the demo.
 
-A viewer can control the cluster if its URL contains the token. Only this server checks the token.
-The viewer's process gets a socket to the dashboard, which accepts or ignores requests according to
-the result.
+A viewer can control the cluster if its URL contains the control token. If the site has a viewing
+token, every other viewer needs that token for the page and for the WebSocket. Only the scripts and
+style sheets, which are the same for every cluster, need no token.
+
+Only this server checks the tokens. The viewer's process gets a socket to the dashboard, which
+accepts or ignores requests according to the result.
 """
 
 from __future__ import annotations
@@ -42,7 +45,7 @@ from tui.web.options import (
     SiteOptions,
     ViewerOptions,
 )
-from tui.web.site import CSP_SELF, Site, ViewerConnection, run_site, secure_response
+from tui.web.site import CSP_SELF, Site, ViewerConnection, matches_token, run_site, secure_response
 
 VIEWERS_MAX: Final = 8
 """Maximum number of concurrent viewers. Each viewer runs in a process of about 47 MB."""
@@ -53,6 +56,10 @@ INPUT_MAX: Final = 4_096
 TERMINAL_SIZE_LIMITS: Final = ((20, 400), (5, 200))
 """The (minimum, maximum) number of columns and of rows of a browser terminal."""
 ENDS_WITHIN_S: Final = 3.0
+VIEWING_TOKEN_REQUIRED: Final = (
+    "the token is missing or invalid. Open the URL that the command printed, which P shows in its "
+    "dashboard. The token changes each time that the command starts.\n"
+)
 STATIC: Final = Path((find_spec("textual_serve") or sys.exit(2)).origin or "").parent / "static"
 
 _SCREEN_BUTTONS: Final = tuple((SCREEN_TITLES[tab], digit) for tab, digit in TAB_DIGITS.items())
@@ -154,12 +161,26 @@ class DashboardSite(Site):
             return request.match_info.get("token", "")
         return super().request_token(request)
 
+    def verify_token(self, request: web.Request) -> bool:
+        """Return whether the request has the control token. Raise HTTPForbidden if it may not even
+        watch.
+        """
+        if not self._options.viewing_token:
+            return super().verify_token(request)
+        token = self.request_token(request)
+        if matches_token(token, self.token):
+            return True
+        if matches_token(token, self._options.viewing_token):
+            return False
+        raise web.HTTPForbidden(text=VIEWING_TOKEN_REQUIRED)
+
     def can_accept_viewer(self, *, can_inject_faults: bool) -> bool:
         return len(self.pages) < VIEWERS_MAX + (CONTROL_VIEWERS_MAX if can_inject_faults else 0)
 
     async def serve_page(self, request: web.Request) -> web.Response:
         has_token = self.verify_token(request)
-        path = f"/ws/{self.token}" if has_token else "/ws"
+        token = self.request_token(request)
+        path = f"/ws/{token}" if token else "/ws"
         size = request.query.get("fontsize", "")
         text = self._files["page.html"].format(
             title=escape(self._options.title),

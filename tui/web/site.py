@@ -147,8 +147,7 @@ class Site:
         token = self.request_token(request)
         if not token and not self.owner_only:
             return False
-        expected = self.token.encode()
-        if not expected or not compare_digest(token.encode("utf-8", "replace"), expected):
+        if not matches_token(token, self.token):
             raise web.HTTPForbidden(text=self.wrong_token)
         return True
 
@@ -237,6 +236,11 @@ class Site:
                     await page.line.close(
                         code=WSCloseCode.GOING_AWAY, message=reason.encode(), drain=False
                     )
+
+
+def matches_token(given: str, expected: str) -> bool:
+    """Compare two tokens in constant time. If `expected` is empty, no token matches."""
+    return bool(expected) and compare_digest(given.encode("utf-8", "replace"), expected.encode())
 
 
 def is_trusted_host(host_header: str, bind_host: str) -> bool:

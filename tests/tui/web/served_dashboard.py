@@ -25,14 +25,19 @@ class Pages(NamedTuple):
     """The URLs of a served dashboard."""
 
     looks: str
-    """The read-only URL, with a trailing slash."""
+    """The read-only URL, with the viewing token if there is one."""
     acts: str
     """The URL that lets a viewer inject faults, or empty if there is none."""
 
     @property
     def origin(self) -> str:
         """The HTTP origin (scheme, host and port) of the dashboard's web page."""
-        return self.looks.removesuffix("/")
+        return self.looks.rpartition("/")[0]
+
+    @property
+    def viewing_token(self) -> str:
+        """The token that a read-only viewer needs, or empty if it needs none."""
+        return self.looks.partition("?token=")[2]
 
     @property
     def token(self) -> str:
@@ -56,7 +61,7 @@ async def served(*words: str) -> AsyncGenerator[Pages]:
             await process.stdout.readline()
             line = (await process.stdout.readline()).decode()
         fields = line.split()
-        yield Pages(fields[2], fields[-1] if "?token=" in line else "")
+        yield Pages(fields[2], fields[-1] if fields[3:] else "")
     finally:
         if process.returncode is None:
             process.terminate()
@@ -129,7 +134,7 @@ async def viewer(session: ClientSession, pages: Pages, token: str = "") -> Async
     """Connect a viewer. Raises WSServerHandshakeError if the server rejects it."""
     path = f"ws/{token}" if token else "ws"
     async with session.ws_connect(
-        f"{pages.looks}{path}?width={SIZE[0]}&height={SIZE[1]}",
+        f"{pages.origin}/{path}?width={SIZE[0]}&height={SIZE[1]}",
         headers={"Origin": pages.origin},
         max_msg_size=0,
     ) as socket:

@@ -57,7 +57,7 @@ async def test_viewer_cannot_read_a_key_of_an_inspected_cluster() -> None:
         async with (
             served("inspect", address) as pages,
             ClientSession() as session,
-            viewer(session, pages) as read_only,
+            viewer(session, pages, pages.viewing_token) as read_only,
         ):
             await look_up_in_vain(read_only)
     finally:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
+from argparse import Namespace
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -13,6 +14,7 @@ import pytest
 from aiohttp import ClientConnectionError, ClientSession, WSServerHandshakeError
 
 from tests.tui.web.served_dashboard import Pages, served, viewer
+from tui.cli.options import create_browser_page
 from tui.web.dashboard_page import DashboardPage, WebServerProcess
 from tui.web.options import TOKEN_REQUIRED_NOTICE, ServeError, SiteOptions
 from tui.web.server import VIEWERS_MAX
@@ -121,6 +123,37 @@ async def test_wrong_token_is_rejected() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("allow_faults", [False, True])
+async def test_page_needs_its_viewing_token_by_default(allow_faults: bool) -> None:
+    args = Namespace(serve=0, host=None, theme=None, glyphs=None, reduced_motion=False)
+    shown = create_browser_page(args, "cluster-title", allow_faults=allow_faults)
+    assert shown is not None
+    await shown.start()
+    pages = Pages(shown.read_only_url, shown.control_url)
+    try:
+        async with ClientSession() as session:
+            for wrong in ("", pages.viewing_token[:-1], "ä"):
+                async with session.get(pages.origin, params={"token": wrong}) as answer:
+                    assert answer.status == 403
+                    assert "cluster-title" not in await answer.text()
+                with pytest.raises(WSServerHandshakeError) as refused:
+                    async with viewer(session, pages, wrong):
+                        pass
+                assert refused.value.status == 403
+            async with session.get(pages.looks) as answer:
+                text = await answer.text()
+            assert f"/ws/{pages.viewing_token}" in text
+            assert "kill" not in text
+            if allow_faults:
+                assert pages.token not in text
+                async with session.get(pages.acts) as answer:
+                    assert "kill" in await answer.text()
+        assert pages.viewing_token not in shown.startup_notice
+    finally:
+        await shown.stop()
+
+
+@pytest.mark.slow
 async def test_port_in_use_raises_an_error_with_the_address() -> None:
     async with page() as (pages, _):
         port = int(pages.origin.rsplit(":", 1)[1])
@@ -148,6 +181,7 @@ async def test_number_of_viewers_is_limited() -> None:
 async def test_only_a_viewer_with_the_token_can_inject_faults() -> None:
     async with served(*WORLD) as pages, ClientSession() as session:
         assert pages.token
+        assert not pages.viewing_token
         async with viewer(session, pages) as read_only:
             await read_only.until_alive(3)
             for keys in (
@@ -207,6 +241,6 @@ async def test_recording_with_a_non_utf8_name_is_served(tmp_path: Path) -> None:
     async with (
         served("replay", str(strange)) as pages,
         ClientSession() as session,
-        viewer(session, pages) as read_only,
+        viewer(session, pages, pages.viewing_token) as read_only,
     ):
         await read_only.until("REPLAY")
