@@ -49,6 +49,7 @@ def build_config(options: NodeOptions) -> Config:
         raise InvalidOptionsError(
             f"--replicas must be between 1 and {REPLICAS_MAX}.", kind="bad-replicas"
         )
+    _check_addresses_have_no_login(options)
     _check_bind_address(
         "--gossip", options.gossip, allow_public=options.public or bool(options.secret_file)
     )
@@ -126,6 +127,17 @@ def _check_bind_address(option: str, address: str, *, allow_public: bool) -> Non
         raise InvalidOptionsError(
             f"refusing to listen on {option} {address} without authentication. {advice}.",
             kind="unprotected-address",
+        )
+
+
+def _check_addresses_have_no_login(options: NodeOptions) -> None:
+    """Reject an address with a login or a query before another error can repeat a secret in it."""
+    own_addresses = (options.gossip, options.http, options.advertise, options.advertise_http)
+    if any("@" in address or "?" in address for address in (*own_addresses, *options.join)):
+        raise InvalidOptionsError(
+            "a node's address cannot contain a login or a query. Use the form HOST:PORT, and pass "
+            "credentials with --secret-file and --token-file.",
+            kind="bad-address",
         )
 
 

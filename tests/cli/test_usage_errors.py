@@ -33,11 +33,11 @@ def usage_error(capsys: pytest.CaptureFixture[str], line: str) -> str:
         (f"room friday {AT} call", f"room {AT} friday call"),
         (f"{AT} status", f"status {AT}"),
         (f"--at {AT} status", f"status {AT}"),
-        ("couchdb://admin:secret@host:5984 status", "status ADDRESS"),
+        ("couchdb://admin@host:5984 status", "status ADDRESS"),
         (AT, f"inspect {AT}"),
         (f"demo {AT}", f"inspect {AT}"),
         (f"--plain {AT}", f"inspect {AT} --plain"),
-        ("couchdb://admin:secret@host:5984", "inspect ADDRESS"),
+        ("couchdb://admin@host:5984", "inspect ADDRESS"),
     ],
 )
 def test_misplaced_address_shows_the_correct_command(

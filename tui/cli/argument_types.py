@@ -11,7 +11,12 @@ from typing import Final
 from cluster.input_limits import STANDARD_INPUT_BYTES_MAX, InputLimitError, read_stream
 from tui.cli.errors import EXIT_USAGE, CommandError, UnknownClusterError, exit_on_error
 from tui.cli.parser import suggest_closest
-from tui.engines.registry import ENGINES, example_addresses
+from tui.engines.registry import (
+    ENGINES,
+    contains_secret,
+    describe_secret_in_address,
+    example_addresses,
+)
 
 ROOM_NAME: Final = r"^[A-Za-z0-9_~-][A-Za-z0-9_.~-]{0,63}\Z"
 """Copy of `cluster.values.rooms.ROOM_NAME_PATTERN`, which is too slow to import for `--help`."""
@@ -62,7 +67,12 @@ ADDRESS_TYPES: Final = (address, parse_node_address, parse_ring_address)
 def _resolve_address(text: str, *, offers_external: bool, advice: str = "") -> str:
     """Parse an address or a cluster's name. An error ends with the address of the user's node that
     has this name, and otherwise with `advice`.
+
+    `text` is visible in the process list, so it must not contain a secret. That rule doesn't apply to
+    the address of a cluster in config.toml.
     """
+    if contains_secret(text):
+        raise argparse.ArgumentTypeError(describe_secret_in_address(text))
     try:
         return _configured_address(text) or _parse_address(text, offers_external=offers_external)
     except (argparse.ArgumentTypeError, UnknownClusterError) as error:

@@ -94,7 +94,7 @@ def add_credential_options(parser: Parser) -> None:
     add_route_options(parser)
     files: dict[str, dict[str, SecretFileOption]] = {}
     for scheme, engine in ENGINES.items():
-        if engine.file is not None and not engine.same_as:
+        if not engine.same_as:
             files.setdefault(engine.file.option, {})[scheme] = engine.file
     for option, by in files.items():
         text = ". ".join(f"{scheme}:// addresses: {file.text}" for scheme, file in by.items())

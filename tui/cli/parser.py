@@ -12,6 +12,7 @@ declares that with `Parser.limit_options`, or raises `OptionError` for the other
 from __future__ import annotations
 
 import argparse
+import re
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple, Never
 
@@ -19,6 +20,7 @@ from cluster.errors import ExitStatus
 from cluster.option_parser import OptionParser
 from tui.cli.errors import EXIT_USAGE
 from tui.cli.output import warn
+from tui.engines.registry import contains_secret, describe_secret_in_address
 
 CommandHandler = Callable[[argparse.Namespace], int]
 
@@ -238,7 +240,7 @@ class Parser(OptionParser):
         try:
             parsed = super().parse_args(args, namespace)
         except UsageError as error:
-            reported = explain() or error
+            reported = explain() or _hide_secret(error, args or ())
             report_usage_error(reported.prog, reported.message, reported.advice)
             raise
         warn("\n".join(vars(parsed).pop("option_warnings", ())))
@@ -289,6 +291,16 @@ class Parser(OptionParser):
 
     def _get_value(self, action: argparse.Action, arg_string: str) -> Any:
         return super()._get_value(action, arg_string.removeprefix(FREE))
+
+
+def _hide_secret(error: UsageError, arguments: Sequence[str]) -> UsageError:
+    """Replace an error that quotes a URL with a secret, as it does if the URL is in the wrong place."""
+    for argument in arguments:
+        url = re.sub(r"^--[\w-]+=", "", argument)
+        is_quoted = url in error.message or repr(url) in error.message
+        if is_quoted and "://" in url and contains_secret(url):
+            return UsageError(error.prog, describe_secret_in_address(url))
+    return error
 
 
 def _move_value_to_front(arguments: list[str], option: str) -> list[str]:

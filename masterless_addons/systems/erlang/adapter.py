@@ -417,10 +417,6 @@ def open_engine(scheme: str, location: str, _on_fact: object) -> ErlangAdapter:
             "that cluster"
         )
     options = {key: values[-1] for key, values in parse_qs(query).items()}
-    if "cookie" in options:
-        raise EngineError(
-            "don't put a cookie in the address, where other users can read it; use --cookie-file FILE"
-        )
     ports = parse_node_ports(nodes)
     try:
         secret = load_cookie(options.get("cookie-file", ""))

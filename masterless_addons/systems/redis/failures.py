@@ -121,12 +121,12 @@ _REJECTIONS: Final[dict[RedisErrorCode, tuple[PollErrorKind, str, str]]] = {
     "wrong-password": (
         "auth",
         "{at} rejected the user name or password",
-        "; use {form} or --password-file",
+        "; use {form} with --password-file FILE",
     ),
     "password-required": (
         "auth",
         "{at} requires a password",
-        "; set $REDISCLI_AUTH, or use --password-file FILE or {form}",
+        "; set $REDISCLI_AUTH, or use --password-file FILE",
     ),
 }
 """The kind, the summary and the advice for each error reply."""
@@ -194,7 +194,7 @@ def classify_error(
     """
     if subcode := classify_error_reply(error):
         kind, summary, advice = _REJECTIONS[subcode]
-        form = f"{'rediss' if tls else 'redis'}://USER:PASSWORD@HOST:PORT"
+        form = f"{'rediss' if tls else 'redis'}://USER@HOST:PORT"
         return RedisError(summary.format(at=address), kind, subcode, advice.format(form=form))
     if isinstance(error, InputLimitError):
         return RedisError(f"cannot use the TLS file {error}", "tls", "tls-file-missing")

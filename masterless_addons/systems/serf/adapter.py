@@ -1,6 +1,6 @@
 """Adapter for Serf: polls every agent over its RPC port.
 
-    serf://HOST:PORT[,HOST:PORT...][?auth=KEY]
+    serf://HOST:PORT[,HOST:PORT...][?password-file=FILE|auth=KEY]
 
 `client` holds the connection to one agent, `replies` decodes what the agent sends, and `health`
 turns the results into findings. The agent's log announces each change in membership, which starts
@@ -32,7 +32,11 @@ from masterless_addons.systems.serf.health import (
     identify_and_diagnose_agents,
 )
 from masterless_addons.systems.serf.network import CONFIRM_S, KEY_RECENT_S, find_blocked_udp
-from tui.engines.addresses import parse_hosts_and_options, reject_unknown_options
+from tui.engines.addresses import (
+    parse_hosts_and_options,
+    read_password_file,
+    reject_unknown_options,
+)
 from tui.engines.base import PollingAdapter
 from tui.engines.errors import PollError
 from tui.engines.findings import CandidateFinding
@@ -189,9 +193,11 @@ class SerfAdapter(PollingAdapter[PolledNode]):
 
 
 def open_engine(_scheme: str, location: str, on_fact: Callable[[LoggedFact], None]) -> SerfAdapter:
-    """Create an adapter for `HOST:PORT,...[?auth=KEY]`. Raises ValueError if the address is
-    invalid.
+    """Create an adapter for `HOST:PORT,...[?OPTION=...]`. Raises ValueError if the address is
+    invalid, and EngineError if an option is unknown or the key's file can't be read.
     """
     addresses, options = parse_hosts_and_options(location, PORT)
-    reject_unknown_options("serf", options, ("auth",))
-    return SerfAdapter(addresses, options.get("auth", ""), on_fact)
+    reject_unknown_options("serf", options, ("password-file", "auth"))
+    file = options.get("password-file")
+    auth_key = read_password_file(file) if file else options.get("auth", "")
+    return SerfAdapter(addresses, auth_key, on_fact)

@@ -257,7 +257,7 @@ class SerfAgent:
             if "auth" in response.error.lower():
                 kind = "auth"
                 problem = "rejected the auth key" if self._key else "requires an auth key"
-                message = f"the agent at {self.address} {problem}; use serf://HOST:PORT?auth=KEY"
+                message = f"the agent at {self.address} {problem}; use --password-file FILE"
             if future is not None:
                 _fail_future(future, SerfRefusedError(message, kind))
         elif future is not None:

@@ -34,7 +34,7 @@ def test_nested_url_or_missing_comma_is_not_a_host_name(hosts: str) -> None:
         ("etcds://127.0.0.1:1?cacert=/nowhere/ca.pem", "/nowhere/ca.pem"),
         ("couchdb://admin@127.0.0.1:1?databse=secret", "database="),
         ("couchdb://admin@127.0.0.1:1/secret", "path"),
-        ("couchdb://admin@127.0.0.1:1,couchdb://admin:secret@127.0.0.1:2", "only once"),
+        ("couchdb://admin@127.0.0.1:1,couchdb://admin@127.0.0.1:2", "only once"),
     ],
 )
 def test_error_for_an_option_names_the_correction(address: str, fragment: str) -> None:
@@ -48,7 +48,7 @@ def test_error_for_an_option_names_the_correction(address: str, fragment: str) -
     [
         ("http://admin:secret@127.0.0.1:1", "couchdb://USER@"),
         ("admin:secret@127.0.0.1:1", "couchdb://USER@"),
-        ("couch://admin:secret@127.0.0.1:1", "did you mean couchdb"),
+        ("couch://admin@127.0.0.1:1", "did you mean couchdb"),
     ],
 )
 def test_error_for_a_missing_scheme_suggests_one(text: str, fragment: str) -> None:

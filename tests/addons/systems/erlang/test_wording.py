@@ -401,7 +401,7 @@ ERRORS = {
 ADDRESS_ERRORS = {
     "erlang://n1": "invalid address 'erlang://n1'. Use erlang://NAME@HOST[,NAME@HOST...]",
     "erlang://käse@host": "the Erlang node name contains the non-ASCII character 'ä'; specify another node of that cluster",
-    "erlang://a@h?cookie=x": "don't put a cookie in the address, where other users can read it; use --cookie-file FILE",
+    "erlang://a@h?cookie=x": "the address contains a credential, which other users could read. Remove it, and use --cookie-file FILE",
     "erlang://a@h": "cannot connect to Erlang nodes because ~/.erlang.cookie does not exist; specify the cookie file with --cookie-file FILE (- for standard input)",
     "erlang://a@h?cookie-file=none": "cannot read the cookie file none: No such file or directory; specify the cookie file with --cookie-file FILE (- for standard input)",
     "erlang://a@h?cookie-file=.": "the cookie file . is not a regular file; specify the cookie file with --cookie-file FILE (- for standard input)",

@@ -42,7 +42,7 @@ async def test_home_screen() -> None:
 
 def test_invalid_addresses() -> None:
     messages = (
-        "don't put a password in the address",
+        "the address contains a credential",
         "the option cacert= requires TLS; use etcds://",
         "cannot use a TLS file",
         "cannot read the password file /nowhere",

@@ -38,8 +38,8 @@ ERRORS = [
     (ErrorReply("protected mode"), "h:1 is in protected mode and accepts only local connections; connect from its host, or set a password on the server"),
     (ErrorReply("no password is set"), "h:1 has no password, but one was given; omit the password (check $REDISCLI_AUTH too)"),
     (ErrorReply("BUSY Redis"), "h:1 is busy with a script and is not serving clients; stop the script with SCRIPT KILL"),
-    (ErrorReply("WRONGPASS"), "h:1 rejected the user name or password; use redis://USER:PASSWORD@HOST:PORT or --password-file"),
-    (ErrorReply("NOAUTH"), "h:1 requires a password; set $REDISCLI_AUTH, or use --password-file FILE or redis://USER:PASSWORD@HOST:PORT"),
+    (ErrorReply("WRONGPASS"), "h:1 rejected the user name or password; use redis://USER@HOST:PORT with --password-file FILE"),
+    (ErrorReply("NOAUTH"), "h:1 requires a password; set $REDISCLI_AUTH, or use --password-file FILE"),
 ]  # fmt: skip
 HOME_SCREENS = [
     ("recording/valkey_moving", 0, (120,), "Valkey is polled", ""),

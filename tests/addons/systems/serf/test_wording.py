@@ -41,9 +41,7 @@ FINDINGS = {
         }
     ],
     "member needs a key": [
-        {
-            "impact": "the agent at 127.0.0.1:PORT requires an auth key; use serf://HOST:PORT?auth=KEY"
-        }
+        {"impact": "the agent at 127.0.0.1:PORT requires an auth key; use --password-file FILE"}
     ],
     "never joined": [
         {
@@ -96,8 +94,8 @@ ERRORS = {
     "HTTP server": "the server at 127.0.0.1:PORT is not a Serf agent; specify the agent's RPC port (7373)",
     "no response": "127.0.0.1:PORT accepts connections but does not respond: its agent is paused or hung, or this is not its RPC port (7373); try another member's address",
     "no name": "the agent at 127.0.0.1:PORT does not report its name",
-    "key missing": "the agent at 127.0.0.1:PORT requires an auth key; use serf://HOST:PORT?auth=KEY",
-    "key wrong": "the agent at 127.0.0.1:PORT rejected the auth key; use serf://HOST:PORT?auth=KEY",
+    "key missing": "the agent at 127.0.0.1:PORT requires an auth key; use --password-file FILE",
+    "key wrong": "the agent at 127.0.0.1:PORT rejected the auth key; use --password-file FILE",
     "other error": "the agent at 127.0.0.1:PORT rejected the request: BOO",
 }
 
