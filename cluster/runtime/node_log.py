@@ -29,6 +29,7 @@ from cluster.facts import (
     StallNoticed,
     SuspicionRefuted,
 )
+from cluster.runtime.private_files import open_private, tighten_file, tighten_open_file
 from cluster.runtime.standard_error import STANDARD_ERROR, names_standard_error
 from cluster.values.members import MemberState
 
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
     from cluster.runtime.driver import Driver
 
 LOG: Final = logging.getLogger("masterless")
+STANDARD_OUTPUT: Final = 1
 FILE_BYTES_MAX: Final = 10_000_000
 QUEUED_LINES_MAX: Final = 1_000
 """Maximum number of queued log lines. Further lines are dropped, so a slow disk never blocks the
@@ -75,9 +77,20 @@ class _EscapingFormatter(logging.Formatter):
         return escape_log_entry(super().format(record))
 
 
+def _open_log(path: str, flags: int) -> int:
+    """Open a log file and make it private, unless the path is a link such as /dev/stdout. The
+    redirection of that stream has chosen the file's permissions.
+    """
+    descriptor = open_private(path, flags)
+    with suppress(OSError):
+        if not (os.path.islink(path) and os.path.sameopenfile(descriptor, STANDARD_OUTPUT)):
+            tighten_open_file(descriptor)
+    return descriptor
+
+
 class BoundedLogFile:
     """An append-only log file with a size limit. A full file is renamed to FILE.1, replacing any
-    older one.
+    older one. Both files are private.
 
     The file is reopened for each line, so it can be moved or deleted at any time. It is locked, so
     several processes can share it. A process that has run out of file descriptors writes to the
@@ -89,14 +102,16 @@ class BoundedLogFile:
     def __init__(self, path: str) -> None:
         """Open the file for appending. Raise `OSError` if it is not writable."""
         self._path = os.path.abspath(path)
+        self._rotated_path = f"{self._path}.1"
         self.is_standard_error = names_standard_error(self._path)
         if self.is_standard_error:
             self._last_descriptor = STANDARD_ERROR
             return
-        self._last_descriptor = os.open(
-            self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o666
+        self._last_descriptor = _open_log(
+            self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC
         )
         finalize(self, os.close, self._last_descriptor)
+        tighten_file(self._rotated_path)
 
     def write(self, line: str) -> None:
         """Append a line. If the write fails, for example on a full disk, the line is dropped."""
@@ -115,7 +130,7 @@ class BoundedLogFile:
 
     def _try_append(self, data: bytes) -> bool:
         """Append data under a lock. Return False if the file was rotated and the caller must retry."""
-        with open(self._path, "ab", buffering=0) as file:
+        with open(self._path, "ab", buffering=0, opener=_open_log) as file:
             file_stat = os.fstat(file.fileno())
             if stat.S_ISREG(file_stat.st_mode):
                 fcntl.flock(file, fcntl.LOCK_EX)
@@ -125,7 +140,7 @@ class BoundedLogFile:
                 ):
                     return False
                 if size and size + len(data) > FILE_BYTES_MAX:
-                    os.replace(self._path, f"{self._path}.1")
+                    os.replace(self._path, self._rotated_path)
                     return False
             file.write(data)
             fcntl.flock(file, fcntl.LOCK_UN)  # The duplicate descriptor would keep the lock.

@@ -28,6 +28,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
+from cluster.runtime.private_files import FILE_MODE
 from cluster.runtime.storage.datadir import DATA_FILE, replace_file, temporary_path
 from cluster.runtime.system import birth_time_ns
 from cluster.undecodable import UNDECODABLE
@@ -70,7 +71,7 @@ def write_stamp(path: Path, transaction: int) -> None:
     new_file = temporary_path(target)
     with suppress(OSError):
         new_file.unlink(missing_ok=True)
-        new_file.touch(0o644)
+        new_file.touch(FILE_MODE)
         stamp = _Stamp(birth_time_ns(path / DATA_FILE), birth_time_ns(new_file), transaction)
         replace_file(target, msgspec.json.encode(stamp) + b"\n")
 

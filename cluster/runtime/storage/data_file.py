@@ -13,6 +13,7 @@ import lmdb
 from lmdb.verify import VerifyError, verify
 
 from cluster.runtime.exhaustion import errno_in_text
+from cluster.runtime.private_files import FILE_MODE
 from cluster.runtime.storage.datadir import (
     DATA_FILE,
     StoreError,
@@ -145,6 +146,7 @@ def open_lmdb_and_tables(
             map_size=max(MAP_BYTES, used * 2),
             max_dbs=3,
             max_spare_txns=4,
+            mode=FILE_MODE,
             readahead=False,
             sync=flushes,
         )

@@ -15,6 +15,8 @@ import sys
 from pathlib import Path
 from typing import Final
 
+from cluster.runtime.private_files import open_private
+
 LMDB_LOCK_FILE: Final = "lock.mdb"
 LMDB_LOCK_BYTES: Final = 8_192
 
@@ -30,7 +32,7 @@ def prepare_lock_file(path: Path) -> None:
     """
     if not _can_disable_copy_on_write(path):
         return
-    with open(path / LMDB_LOCK_FILE, "ab") as file:
+    with open(path / LMDB_LOCK_FILE, "ab", opener=open_private) as file:
         try:
             # LMDB also resets the file only if it gets this lock.
             fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB, 1)
