@@ -44,7 +44,9 @@ HISTORY: Final = OutputKind("a history of operations", rb'\A\{.*"type": "invoke"
 ELLE_HISTORY: Final = OutputKind("a history for elle-cli", rb'\A\[\s*\{"type":"invoke",')
 SHIVIZ_LOG: Final = OutputKind("a ShiViz log", rb"\A\(\?<host>")
 EXPERIMENT_RESULTS: Final = OutputKind("a file of experiment results", rb'\A\{"[a-z-]+":\{"name":')
-LOG: Final = OutputKind("a log", rb"(?m)^(?:[\d-]{10} )?\d\d:\d\d:\d\d\.\d{3}  ", own_suffix=".log")
+LOG_FILE: Final = OutputKind(
+    "a log", rb"(?m)^(?:[\d-]{10} )?\d\d:\d\d:\d\d\.\d{3}  ", own_suffix=".log"
+)
 
 _EXPORTS: Final = {".svg": IMAGE, ".cast": CAST, ".livemd": NOTEBOOK}
 

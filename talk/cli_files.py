@@ -16,9 +16,16 @@ from shutil import get_terminal_size
 from typing import TYPE_CHECKING, Final
 
 from cluster.errors import ExitStatus
+from cluster.output_files import (
+    EXPERIMENT_RESULTS,
+    JUNIT_REPORT,
+    OutputKind,
+    check_replaceable,
+    export_kind,
+)
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.output import print_result, say, warn
-from tui.dashboard.saving import is_device, overwrite_text_file
+from tui.dashboard.saving import DEFAULT_PERMISSIONS, is_device, write_output
 
 if TYPE_CHECKING:
     from cluster.experiments.pairs.model import ExperimentRecord
@@ -37,8 +44,8 @@ EXPORT_SUFFIXES: Final = (".html", ".htm", ".livemd", "")
 def check_output_paths(args: argparse.Namespace, deck: Deck) -> None:
     """Check the output paths that were given on the command line.
 
-    Raise `CommandError` if a path isn't writable, or if writing to it would overwrite an input file
-    or another output file.
+    Raise `CommandError` if a path isn't writable, or if writing to it would overwrite an input file,
+    another output file or a file of another kind.
     """
     from talk.stage.rehearsal_format import experiment_results_path
 
@@ -60,13 +67,13 @@ def check_output_paths(args: argparse.Namespace, deck: Deck) -> None:
             )
         if not is_device(path):
             taken[real] = f"the output of {option}"
+        if option == "--export":
+            _check_export_format(path)
         if option == "--rehearse":
             _check_can_create_file(path)
-            check_writable(experiment_results_path(path))
+            check_output(experiment_results_path(path), EXPERIMENT_RESULTS)
         else:
-            check_writable(path)
-    if args.export is not None:
-        _check_export_format(args.export)
+            check_output(path, JUNIT_REPORT if option == "--junit" else export_kind(path))
 
 
 def _check_export_format(path: Path) -> None:
@@ -100,10 +107,21 @@ def check_writable(path: Path) -> None:
         raise _cannot_write_error(path, error) from None
 
 
-def write_output_file(path: Path, text: str) -> None:
+def check_output(path: Path, kind: OutputKind) -> None:
+    """Raise `CommandError` if the path isn't writable, or has a file of another kind."""
+    check_writable(path)
+    try:
+        check_replaceable(path, kind)
+    except OSError as error:
+        raise CommandError(f"cannot write {path}: {error.strerror}", EXIT_USAGE) from None
+
+
+def write_output_file(
+    path: Path, text: str, kind: OutputKind, permissions: int = DEFAULT_PERMISSIONS
+) -> None:
     """Write an output file. Raise `CommandError` on failure."""
     try:
-        overwrite_text_file(path, text)
+        write_output(path, text, kind, permissions)
     except OSError as error:
         raise _cannot_write_error(path, error) from None
 

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.output_files import export_kind
 from talk import cli_files
 from talk.check import DeckReport, SlideReport
 from talk.deck.model import Diagram, Hold, Slide
@@ -48,6 +49,7 @@ from talk.stage.performance import RunningTalk
 from talk.written_steps import WrittenStep, written_steps
 from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.output import say
+from tui.dashboard.saving import DEFAULT_PERMISSIONS, export_permissions
 from tui.draw.frame import Frame
 from tui.draw.svg import frame_to_svg
 from tui.draw.themes import Palette
@@ -405,6 +407,7 @@ class TalkExporter:
 
     def __init__(self, deck: Deck, args: argparse.Namespace) -> None:
         self._path: Path | None = args.export
+        self._recording: Path | None = args.recorded
         self._films = AnimationPlayer(args.seed)
         self.collector: ScreenshotCollector | None = None
         """The scene collector, or None unless an HTML page was requested."""
@@ -420,6 +423,11 @@ class TalkExporter:
     def _is_notebook(self) -> bool:
         return self._path is not None and self._path.suffix.lower() == NOTEBOOK
 
+    def _write(self, path: Path, content: str) -> None:
+        recording = self._recording
+        permissions = DEFAULT_PERMISSIONS if recording is None else export_permissions(recording)
+        cli_files.write_output_file(path, content, export_kind(path), permissions)
+
     async def wait_for_animations(self) -> None:
         if self.collector is not None:
             self.collector.film, self.collector.flood = await self._films.wait_for_simulations()
@@ -430,13 +438,13 @@ class TalkExporter:
                 content = render_notebook(report, seed=seed, with_notes=with_notes)
             except OSError as error:
                 raise CommandError(f"{error.filename}: {error.strerror}", EXIT_USAGE) from None
-            cli_files.write_output_file(self._path, content)
+            self._write(self._path, content)
             say(f"{self._path}: a Livebook notebook of {len(report.slides)} slides")
         if self.collector is None or self._path is None:
             return
         shots = self.collector.render_screenshots()
         content = page(report, shots, seed=seed, with_notes=with_notes)
-        cli_files.write_output_file(self._path, content)
+        self._write(self._path, content)
         counts = f"{len(report.slides)} slides, {len(shots)} diagrams"
         say(f"{self._path}: {counts}, {len(content) / 1e6:.1f} MB")
         if self._films.error_message:

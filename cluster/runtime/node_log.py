@@ -17,6 +17,7 @@ import stat
 import sys
 from collections.abc import Generator
 from contextlib import contextmanager, nullcontext, suppress
+from pathlib import Path
 from time import localtime, monotonic, strftime
 from typing import TYPE_CHECKING, Final
 from weakref import finalize
@@ -29,6 +30,7 @@ from cluster.facts import (
     StallNoticed,
     SuspicionRefuted,
 )
+from cluster.output_files import LOG_FILE, check_replaceable
 from cluster.runtime.private_files import open_private, tighten_file, tighten_open_file
 from cluster.runtime.standard_error import STANDARD_ERROR, names_standard_error
 from cluster.values.members import MemberState
@@ -100,13 +102,15 @@ class BoundedLogFile:
     """
 
     def __init__(self, path: str) -> None:
-        """Open the file for appending. Raise `OSError` if it is not writable."""
+        """Open the file for appending. Raise `OSError` if it is not writable, or isn't a log."""
         self._path = os.path.abspath(path)
         self._rotated_path = f"{self._path}.1"
         self.is_standard_error = names_standard_error(self._path)
         if self.is_standard_error:
             self._last_descriptor = STANDARD_ERROR
             return
+        if not self._path.startswith("/dev/"):  # A stream can be redirected to any file.
+            check_replaceable(Path(self._path), LOG_FILE)
         self._last_descriptor = _open_log(
             self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC
         )

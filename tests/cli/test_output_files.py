@@ -60,3 +60,34 @@ def test_export_of_a_private_recording_is_private(exists):
         Path("out.svg").touch(0o644)
     assert run("replay in.rec --export out.svg") == 0
     assert stat.S_IMODE(Path("out.svg").stat().st_mode) == 0o600
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "talk deck.md --check --junit out.xml",
+        "talk deck.md --export out.html",
+        "talk deck.md --export out.livemd",
+    ],
+)
+def test_output_of_a_talk_replaces_only_its_own_kind(command):
+    Path("deck.md").write_text("# A slide\n")
+    assert run(command) == run(command) == 0
+    file = Path(command.split()[-1])
+    file.write_text("# My notes\n")
+    assert run(command) == 2
+    assert file.read_text() == "# My notes\n"
+
+
+@pytest.mark.parametrize(
+    "command", ["learn --export my.html", "demo --plain --for 1 --log my.html"]
+)
+def test_lessons_and_logs_keep_another_file(command):
+    Path("my.html").write_text("<p>mine")
+    assert run(command) == 2
+    assert Path("my.html").read_text() == "<p>mine"
+
+
+def test_presenter_view_takes_no_token_on_the_command_line(capsys):
+    assert run("talk --notes http://127.0.0.1:1/notes?token=s3cret") == 2
+    assert "s3cret" not in capsys.readouterr().err
