@@ -43,11 +43,11 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.outbox import Outbox
-from cluster.store.conditions import check_precondition
+from cluster.store.conditions import check_precondition, is_conditional
 from cluster.store.operations import OpenOperations, Operation, WriteRequest
 from cluster.store.replica import UNVERIFIABLE_REPEAT
 from cluster.values.members import NOBODY, MemberState, NodeId
-from cluster.values.receipts import Receipt, ReceiptArchive, issue_receipt
+from cluster.values.receipts import Receipt, ReceiptArchive, WriteId, issue_receipt
 from cluster.values.typed_records import UpdateRejection, apply_crdt_update
 from cluster.values.versions import (
     EMPTY,
@@ -393,9 +393,8 @@ class MasterWrites:
                 op.earlier_context = _version_of_applied_write(applied[0], stored)
                 op.creates_key = applied[0].serial == 1
                 return with_receipts(stored, applied)
-            if write_id.age_us and not self._archive.covers_writes_since(
-                key, receipts, write_id.first_attempt_at(now)
-            ):
+            since = self._earliest_other_attempt(request, write_id, stored)
+            if since is not None and not self._archive.covers_writes_since(key, receipts, since):
                 return UNVERIFIABLE_REPEAT
         if self.orders_by_time and stored.siblings:
             now = max(now, stored.siblings[0].written_at + 1)
@@ -410,6 +409,26 @@ class MasterWrites:
         result = with_receipts(result, receipts)
         self._archive.archive_dropped(key, stored.receipts, result.receipts)
         return result
+
+    def _earliest_other_attempt(
+        self, request: WriteRequest, write_id: WriteId, stored: Versions
+    ) -> TimeUs | None:
+        """Return the time since which another attempt of a write might have been applied, or None if
+        the write can be treated as a first attempt.
+
+        A proxy repeats a request without its age. A delete of a value that its client hasn't seen
+        might be such a repeat, and its first attempt then followed the version in its context.
+        """
+        if write_id.age_us:
+            return write_id.first_attempt_at(self._out.now)
+        if not isinstance(request, DeleteRequest) or is_conditional(request):
+            return None
+        if not has_value(stored) or with_original_version(stored).context == request.context:
+            return None
+        for receipt in (*self._archive.receipts(request.key), *stored.receipts):
+            if request.context == {receipt.actor: receipt.counter}:
+                return receipt.at + 1
+        return 0
 
     def on_persisted(self, operation_id: int, replica: NodeId) -> None:
         """Record that a node has stored a write on disk. If enough nodes now have the write, commit

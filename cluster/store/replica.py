@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from cluster.config import TimeUs
+from cluster.config import ORDERED_ARCHITECTURES, TimeUs
 from cluster.effects import DiskWrite, DropRecord, PutMeta, PutRecord, Records, StoredHint
 from cluster.facts import HintStored, SiblingsKept
 from cluster.messages import DeleteRequest, PutRequest, Refusal, UpdateRequest, WriteResponse
@@ -55,6 +55,7 @@ from cluster.values.versions import (
     scan_position,
     total_value_bytes,
     with_receipts,
+    without_invented_counters,
 )
 
 OnChange = Callable[[int, bytes, Record | None, Record | None], None]
@@ -229,7 +230,7 @@ class Replica:
 
     def watch_arrivals(self, key: bytes) -> tuple[Arrival, ...] | None:
         """Return how the latest versions of a key arrived, or None if a master stores the records."""
-        if self._out.config.architecture.kind in ("failover", "majority"):
+        if self._out.config.architecture.kind in ORDERED_ARCHITECTURES:
             return None
         return self.arrivals.watch(key)
 
@@ -299,13 +300,9 @@ class Replica:
             return Refusal(
                 409, FENCED, format_fence_error(higher_token, self._out.name), higher_token.number
             )
-        config = self._out.config.data
-        if len(after.context) > config.context_entries_max:
-            return _CONTEXT_TOO_LONG
+        if refusal := self._check_size(request, before, after, actor):
+            return refusal
         if len(after.siblings) > 1:
-            too_many_siblings = len(after.siblings) > config.siblings_max
-            if too_many_siblings or total_value_bytes(after) > config.record_bytes_max:
-                return _TOO_MANY_SIBLINGS
             self._report_siblings(key, after)
         if before.receipts:
             self.receipts.archive.archive_dropped(
@@ -315,6 +312,26 @@ class Replica:
         stored = record.versions if record else EMPTY
         self.arrivals.add(key, stored, after, kind="write", sender=NOBODY, at=self._out.now)
         return after
+
+    def _check_size(
+        self, request: WriteRequest, before: Versions, after: Versions, writer_id: str
+    ) -> Refusal | None:
+        """Check the record that a write would create against the limits.
+
+        A merge can exceed the limits, so a delete is rejected only for what its own context adds.
+        """
+        config = self._out.config.data
+        is_delete = isinstance(request, DeleteRequest)
+        if len(after.context) > config.context_entries_max:
+            new_actors = after.context.keys() - before.context.keys() - {writer_id}
+            if new_actors or not is_delete:
+                return _CONTEXT_TOO_LONG
+        if len(after.siblings) == 1 or (is_delete and len(after.siblings) <= len(before.siblings)):
+            return None
+        too_many_siblings = len(after.siblings) > config.siblings_max
+        if too_many_siblings or total_value_bytes(after) > config.record_bytes_max:
+            return _TOO_MANY_SIBLINGS
+        return None
 
     def _may_have_missed_attempt(
         self, request: WriteRequest, stored: Versions, received_at: TimeUs
@@ -347,10 +364,12 @@ class Replica:
         now = self._out.now
         match request:
             case PutRequest(_, value, content_type, context):
+                context = without_invented_counters(context, current.context)
                 after = put(current, context, writer_id, value, content_type, now)
                 has_typed_sibling = any(is_reserved_type(s.content_type) for s in after.siblings)
                 return _TYPED_VALUE_CONFLICT if has_typed_sibling else after
             case DeleteRequest(_, context):
+                context = without_invented_counters(context, current.context)
                 return put(current, context, writer_id, None, request.tombstone_type, now)
             case UpdateRequest():
                 return self._apply_update(current, writer_id, request)

@@ -33,14 +33,29 @@ TYPED_PREFIX: Final = "application/vnd.masterless."
 Actor = Annotated[str, Meta(min_length=1, max_length=128)]
 Counter = Annotated[int, Meta(ge=1, le=2**53)]
 
-Context = Annotated[dict[Actor, Counter], Meta(max_length=4_096)]
-"""A version vector, which maps each actor to the highest counter seen from that actor."""
+Context = Annotated[dict[Actor, Counter], Meta(max_length=65_536)]
+"""A version vector, which maps each actor to the highest counter seen from that actor. The limit
+allows for the merge of 64 replicas that have each reached `DataConfig.context_entries_max`.
+"""
 ClientContext = Annotated[
     dict[Actor, Annotated[int, Meta(ge=1, le=2**53 - 2**32)]], Meta(max_length=4_096)
 ]
 """A causal context that a client supplies. Its counters must stay well below the maximum, so that
 later writes can still increment them.
 """
+UNSEEN_COUNTER_MAX: Final = 2**52
+"""Highest value to which a client's context raises a stored counter. No actor makes that many writes,
+and later writes can't reach the limit of `ClientContext` from there.
+"""
+HEADER_CONTEXT_BYTES_MAX: Final = 1_200
+"""Maximum encoded size of a context that a client receives. A response has the context twice, in
+base64, and nginx by default accepts only 4 KiB of response headers.
+"""
+MESSAGE_CONTEXT_BYTES_MAX: Final = 12_288
+"""Maximum encoded size of a context that a node reads for its own request. An entry has at least
+3 bytes, so such a context is a valid `ClientContext`.
+"""
+_MAP_HEADER_BYTES: Final = 3
 
 
 class Sibling(Struct, frozen=True, array_like=True, gc=False):
@@ -80,6 +95,41 @@ def join_contexts(a: Context, b: Context) -> Context:
         if joined.get(actor, 0) < counter:
             joined[actor] = counter
     return joined
+
+
+def bounded_context(
+    context: Context, siblings: tuple[Sibling, ...], bytes_max: int = HEADER_CONTEXT_BYTES_MAX
+) -> Context:
+    """Return the entries of a context that fit in `bytes_max` encoded bytes.
+
+    A write needs only the entries that cover the siblings, so those entries come first. The other
+    entries cover versions that are already superseded, and the stored record keeps them. If the
+    siblings' entries don't all fit, a write replaces some siblings, and the next write replaces more.
+    """
+    if len(_encode(context)) <= bytes_max:
+        return context
+    values_first = sorted(siblings, key=lambda sibling: sibling.value is None)
+    actors = [sibling.actor for sibling in values_first if sibling.actor in context]
+    bounded: Context = {}
+    free_bytes = bytes_max - _MAP_HEADER_BYTES
+    for actor in dict.fromkeys((*actors, *sorted(context))):
+        free_bytes -= len(_encode(actor)) + len(_encode(context[actor]))
+        if free_bytes < 0:
+            break
+        bounded[actor] = context[actor]
+    return bounded
+
+
+def without_invented_counters(context: Context, stored: Context) -> Context:
+    """Return a client's context with each counter limited to `UNSEEN_COUNTER_MAX`, or to the stored
+    counter if that is higher.
+    """
+    if max(context.values(), default=0) <= UNSEEN_COUNTER_MAX:
+        return context
+    return {
+        actor: min(counter, max(stored.get(actor, 0), UNSEEN_COUNTER_MAX))
+        for actor, counter in context.items()
+    }
 
 
 def _supersedes_all(new: Versions, old: Versions) -> bool:

@@ -78,7 +78,7 @@ ERRORS: dict[str, tuple[int, str]] = {
     "quorum fixed": (400, "The architecture of the cluster doesn't accept the `r`, `w`, `pr` and `pw` parameters."),
     "quorum not reached": (503, "Too few replicas acknowledged the write. If `may_still_land` is true, the write might still be applied."),
     "quorum too large": (400, "The requested quorum is larger than the number of replicas."),
-    "reserved key": (400, "Keys that start with `room/` can be written only by rooms."),
+    "reserved key": (400, "Keys that start with `room/` can be written only by rooms, and the keys `.` and `..` can only be read and deleted."),
     "reserved topic": (400, "Only a room can publish on its topic, `room/NAME`."),
     "reserved type": (400, "The media type is reserved for CRDT values."),
     "room full": (413, "The message would make the room's state larger than its limit."),

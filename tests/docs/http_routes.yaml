@@ -32,7 +32,7 @@ parameters:
   Content-Encoding: {in: header, text: "The content coding of the body, such as `gzip`. The node stores the body unchanged and returns this header on reads."}
 
 headers:
-  X-Masterless-Context: The causal context of the key. Send it with your next write to replace the values that you have read.
+  X-Masterless-Context: The causal context of the key. It has at most 1,600 characters. Send it with your next write to replace the values that you have read.
   X-Masterless-Proof: A JSON object with the `outcome`, the `replicas` that responded, and the number of those that own the key (`primaries`). If a key wasn't found, `out_of_reach` lists unreachable nodes that might have it.
   X-Masterless-Type: The CRDT type of the value. The header is absent for other values.
   ETag: The causal context in double quotes, for use in conditional requests.
@@ -74,7 +74,9 @@ operations:
   DELETE /kv/KEY:
     id: deleteKey
     summary: Delete a key.
-    text: The request deletes only the values that its context covers. Without a context, it deletes nothing. In `failover` and `majority`, it needs no context.
+    text: >-
+      Without a context, the node reads the key and deletes the values that it finds. With a context, the request deletes the values that the context covers,
+      or the current value in `failover` and `majority`. An empty context deletes nothing, and so does a write ID without a context or a condition.
     parameters: [key, w, pw, X-Masterless-Context, If-Match, If-None-Match, X-Masterless-Write-Id, X-Masterless-Repeat]
     responses:
       200: {<<: *written, text: "A quorum of replicas has stored the deletion. If `siblings` is not 0, the key still has a value."}

@@ -185,7 +185,7 @@ def test_unverifiable_repeat_is_held_like_a_refusal():
     assert node.reply().outcome == "maybe written"
 
 
-@pytest.mark.parametrize("request_", [PUT, DeleteRequest(KEY), INCREMENT])
+@pytest.mark.parametrize("request_", [PUT, DeleteRequest(KEY, {"read": 1}), INCREMENT])
 def test_repeat_of_an_uncommitted_write_waits_for_a_majority(request_):
     node, write_id = master(), derive_write_id(1)
     write(node, replace(request_, write_id=write_id))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from functools import partial
 from random import Random
 
@@ -134,11 +133,9 @@ def test_deleted_recovered_write_does_not_return(cluster: SmallDisks) -> None:
     assert cluster.put("n3", "d", "new") == "ok"
 
 
-@pytest.mark.wording
-def test_advised_command_deletes_a_key_that_cannot_be_read(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_plain_delete_removes_a_key_that_cannot_be_read() -> None:
     with Simulation(3, seed=1, architecture="majority") as cluster:
         client = partial(cluster.client, "n1", retry_for=0)
-        monkeypatch.setattr("tui.cli.commands.kv.connect", lambda _: client())
         for name in ("n2", "n3"):
             cluster._world.host(name).disk.capacity = 0
         with pytest.raises(ClientError):
@@ -147,10 +144,9 @@ def test_advised_command_deletes_a_key_that_cannot_be_read(monkeypatch: pytest.M
         cluster.kill("n1")
         cluster.start("n1")
         cluster.run(5)
-        with pytest.raises(masterless.RequestError) as refusal:
+        with pytest.raises(masterless.RequestError):
             client().get("KEY")
-        _, command, _ = refusal.value.detail.split("`")
-        assert masterless.main([*shlex.split(command), "--at", "127.0.0.1:1"]) == 0
+        client().request("DELETE", "/kv/KEY")
         assert not client().get("KEY")
 
 

@@ -119,7 +119,7 @@ class NumberedClients(KeyClients):
 
     def _make_request(self, key: bytes, number: int, rng: Random) -> WriteRequest:
         if rng.random() < self._delete_share:
-            return DeleteRequest(key)
+            return DeleteRequest(key, {"outdated": 1})  # An empty context would delete nothing.
         kind = rng.choice(KINDS) if rng.random() < self._other_kind_share else self._kind_of[key]
         if kind == "plain":
             return PutRequest(key, b"%d" % number)

@@ -70,10 +70,12 @@ class FewKeyClients(KeyClients):
 
     def _make_change(self, op: KeyOperation, rng: Random) -> PutRequest | DeleteRequest:
         key = op.key.encode()
-        request = DeleteRequest(key) if op.kind == "delete" else PutRequest(key, op.value.encode())
+        read = self._last_read.get(op.key, EMPTY)
+        request = PutRequest(key, op.value.encode())
+        if op.kind == "delete":  # An empty context would delete nothing.
+            request = DeleteRequest(key, read.context or {"outdated": 1})
         if rng.random() >= self._condition_share:
             return request
-        read = self._last_read.get(op.key, EMPTY)
         op.expected_values = live_values(read)
         return replace(request, context=read.context if op.expected_values else {}, unchanged=True)
 
