@@ -10,9 +10,11 @@ from __future__ import annotations
 import asyncio
 import getpass
 import logging
+import re
 import select
 import ssl
 import sys
+import warnings
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -32,6 +34,9 @@ FAILURES_BEFORE_WARNING: Final = 10
 EXPIRY_WARNING_PERIOD: Final = timedelta(days=7)
 """Remaining validity at which expiry warnings begin, unless the certificate is short-lived."""
 WARNING_INTERVAL: Final = timedelta(days=1)
+_PEM_CERTIFICATE: Final = re.compile(
+    rb"-----BEGIN (?:X509 )?CERTIFICATE-----[^-]*-----END [^-]*-----"
+)
 _ENCRYPTED_KEY_HEADERS: Final = (b"BEGIN ENCRYPTED PRIVATE KEY", b"Proc-Type: 4,ENCRYPTED")
 
 
@@ -88,6 +93,29 @@ class _ReloadableSslContext(ssl.SSLContext):
         return self.current.wrap_socket(*args, **kwargs)
 
 
+def _read_validities(chain_pem: bytes) -> list[_Validity]:
+    """Return the validity periods in a chain, starting with that of the node's own certificate.
+    Raise ValueError if that certificate can't be parsed.
+
+    OpenSSL has already accepted the chain. `cryptography` is stricter, and objects to some public
+    roots, such as those with the serial number 0. Its warnings are therefore ignored, and a CA
+    certificate that it rejects is skipped.
+    """
+    from cryptography import x509
+
+    own_pem, *authority_pems = _PEM_CERTIFICATE.findall(chain_pem)
+    with warnings.catch_warnings(action="ignore"):
+        own = x509.load_pem_x509_certificate(own_pem)
+        validities = [_Validity("certificate", own.not_valid_before_utc, own.not_valid_after_utc)]
+        for pem in authority_pems:
+            with suppress(ValueError, x509.InvalidVersion):
+                authority = x509.load_pem_x509_certificate(pem)
+                name = f"CA certificate {authority.subject.rfc4514_string()}"
+                starts, ends = authority.not_valid_before_utc, authority.not_valid_after_utc
+                validities.append(_Validity(name, starts, ends))
+    return validities
+
+
 def _read_pass_phrase(key: Path) -> str | bytes:
     """Read a key's pass phrase from the terminal, or from standard input if there is no terminal.
     The result is empty at the end of the input.
@@ -117,8 +145,6 @@ class Certificate:
 
     def _load(self, *, may_prompt: bool) -> None:
         """Load the certificate and key files, and use them for new connections."""
-        from cryptography import x509
-
         chain, key = (file.path for file in self._files)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         pass_phrase: str | bytes = ""
@@ -135,7 +161,7 @@ class Certificate:
                         " Start the node in a terminal, or decrypt the key with `openssl pkey`.",
                     )
             context.load_cert_chain(chain, key, pass_phrase)
-            loaded = x509.load_pem_x509_certificates(chain_pem)
+            validities = _read_validities(chain_pem)
         except SecretError:
             raise
         except NotUtf8Error as error:
@@ -145,13 +171,7 @@ class Certificate:
             if isinstance(error, ssl.SSLError):
                 reason = _load_failure_reason(error, has_pass_phrase=bool(pass_phrase))
             raise self._load_error(reason) from None
-        self._validities: list[_Validity] = []
-        for each in loaded:
-            name = "certificate"
-            if each is not loaded[0]:
-                name = f"CA certificate {each.subject.rfc4514_string()}"
-            validity = _Validity(name, each.not_valid_before_utc, each.not_valid_after_utc)
-            self._validities.append(validity)
+        self._validities = validities
         self.ends = self._validities[0].ends
         self.context.current = context
 

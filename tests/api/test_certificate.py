@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import ssl
 import subprocess
 import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from warnings import catch_warnings
 
 import pytest
 from cryptography.hazmat.primitives import serialization
@@ -103,3 +105,18 @@ def test_running_node_reports_that_a_renewed_key_is_encrypted(tmp_path) -> None:
     now = datetime(2030, 1, 1, tzinfo=UTC)
     warnings = [loaded.reload_and_check_expiry(now) for _ in range(FAILURES_BEFORE_WARNING)]
     assert "the key is encrypted" in warnings[-1]
+
+
+def test_chain_with_the_serial_number_zero_causes_no_warning(tmp_path, monkeypatch) -> None:
+    # The library can't create such a certificate, so the test changes the serial number's byte.
+    monkeypatch.setattr("cryptography.x509.random_serial_number", lambda: 1)
+    root = Authority("root", days=(-400, 2))
+    encoded = ssl.PEM_cert_to_DER_cert(root.pem.decode())
+    version_and_serial = b"\xa0\x03\x02\x01\x02\x02\x01"
+    encoded = encoded.replace(version_and_serial + b"\x01", version_and_serial + b"\x00")
+    pem = tmp_path / "chain.pem"
+    pem.write_bytes(root.issue() + ssl.DER_cert_to_PEM_cert(encoded).encode())
+    with catch_warnings(record=True, action="always") as caught:
+        loaded = Certificate(pem, pem)
+    assert not caught
+    assert "CN=root" in loaded.reload_and_check_expiry(datetime.fromtimestamp(now_us() / 1e6, UTC))
