@@ -32,6 +32,8 @@ from cluster.values.snapshot import DroppedMessageCount
 JSON: Final = "application/json"
 RAW: Final = "application/octet-stream"
 JSON_LINES: Final = "application/x-ndjson"
+COMMON_HEADERS: Final = {"Server": "masterless", "Cache-Control": "no-store"}
+"""Headers of every response. Any write can outdate a response, so no browser or proxy may store one."""
 NO_SNIFF_HEADERS: Final = {  # verbatim
     "X-Content-Type-Options": "nosniff",
     "Content-Security-Policy": "sandbox; default-src 'none'",

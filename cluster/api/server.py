@@ -34,6 +34,7 @@ from cluster.api import (
 )
 from cluster.api.access import AccessTokens
 from cluster.api.http import (
+    COMMON_HEADERS,
     JSON_LINES,
     NO_SNIFF_HEADERS,
     ApiContext,
@@ -264,7 +265,7 @@ def _parse_request_head(request: web.BaseRequest) -> HttpRequest:
 
 
 def _to_aiohttp_response(response: HttpResponse) -> web.Response:
-    headers = {"Server": "masterless", "Content-Type": response.content_type, **response.headers}
+    headers = {**COMMON_HEADERS, "Content-Type": response.content_type, **response.headers}
     return web.Response(status=response.status, body=response.body, headers=headers)
 
 
@@ -312,9 +313,9 @@ async def _serve_line_stream(request: web.BaseRequest, feed: StreamProducer) -> 
     disconnects.
     """
     headers = {
-        "Server": "masterless",
+        **COMMON_HEADERS,
         "Content-Type": JSON_LINES,
-        "Cache-Control": "no-store",
+        "X-Accel-Buffering": "no",  # nginx would withhold the lines until its buffer is full.
         **NO_SNIFF_HEADERS,
     }
     if wants_heartbeat := HEARTBEAT_HEADER in request.headers:

@@ -8,6 +8,10 @@ A failed attempt has one of three outcomes:
 - The outcome is unknown. The client tries the next node only if the request is idempotent. Unless a
   later attempt succeeds, it raises `OutcomeUnknownError`.
 
+A proxy adds two cases, both with an unknown outcome. Its own 502, 503 or 504 doesn't show whether a
+node received the request. It can also repeat a `PUT` or a `DELETE` on a second node, whose 503 then
+describes only that repeat.
+
 All attempts of an idempotent change carry the same random identifier, so the cluster applies the
 change once, even if an abandoned attempt arrives much later (see `cluster.values.receipts`).
 
@@ -52,9 +56,11 @@ _KIND_OF_STATUS: Final[dict[int, ErrorKind]] = {
     403: "auth",
     404: "not-found",
     412: "condition-failed",
+    502: "unavailable",
     503: "unavailable",
     504: "unavailable",
 }
+_METHODS_THAT_PROXIES_REPEAT: Final = ("PUT", "DELETE")
 _ROOM_FAILURES: Final = ("crashed", "damaged")
 """Error codes with status 500 that guarantee that nothing was applied."""
 _FENCED: Final = "fenced"
@@ -148,10 +154,11 @@ class Failover:
         status in `ok_statuses` and contains `required_header`.
 
         A node might be reachable but unable to serve the request. In that case, if `retry` is true,
-        all nodes are tried again until the retry period ends.
+        all nodes are tried again until the retry period ends. A proxy's own error is retried even if
+        `retry` is false.
         """
         began = self._clock()
-        deadline = began + (self._retry_for_s if retry else 0.0)
+        deadline = began + self._retry_for_s
         if idempotency == "idempotent":
             request = _with_header(request, WRITE_ID_HEADER, self._random_bytes(16).hex())
         pause_s = FIRST_PAUSE_S
@@ -174,6 +181,8 @@ class Failover:
                 failure = _error_for_attempt(
                     address, result, ok_statuses, is_write=idempotency != "read"
                 )
+                if request.method in _METHODS_THAT_PROXIES_REPEAT:
+                    failure = _allow_for_repeat_by_proxy(address, failure)
                 if isinstance(failure, OutcomeUnknownError):
                     unknown = failure
                 elif failure.kind not in ("unreachable", "tls", "protocol", "unavailable"):
@@ -183,7 +192,8 @@ class Failover:
                     raise unknown
                 failures.append(failure)
             unavailable = next((error for error in failures if error.kind == "unavailable"), None)
-            if unavailable is None or self._clock() + pause_s > deadline:
+            should_retry = unavailable is not None and (retry or not unavailable.code)
+            if not should_retry or self._clock() + pause_s > deadline:
                 # Any other failure is more informative than a connection error.
                 raise unknown or unavailable or min(failures, key=lambda e: e.kind == "unreachable")
             yield pause_s
@@ -201,6 +211,21 @@ def read_from_node(address: str, request: Request) -> Operation[HttpReply]:
 
 def _with_header(request: Request, name: str, value: str) -> Request:
     return request._replace(headers={**(request.headers or {}), name: value})
+
+
+def _allow_for_repeat_by_proxy(address: str, failure: ClientError) -> ClientError:
+    """Return the error for a write, given that a proxy might have sent it to another node first."""
+    response = failure.response
+    if response is None or not isinstance(failure, RequestError) or failure.kind != "unavailable":
+        return failure
+    if response.header("Server") in ("", "masterless") and not response.header("Via"):
+        return failure
+    detail = (
+        "the request might have been applied, because a proxy might have sent it to another node "
+        f"first. The last node responded: {failure.detail}"
+    )
+    message = f"{address} returned {response.status} {failure.code}: {detail}"
+    return OutcomeUnknownError(message, failure.kind, failure.code, detail, response)
 
 
 def _wrong_port_error(address: str, advice: str, response: HttpReply | None) -> RequestError:
@@ -234,6 +259,9 @@ def _error_for_attempt(
             if status not in ok_statuses and result.header("Server") == "masterless":
                 detail = f"the status {status} is not one of the accepted statuses"
                 message = f"{address} responded, but {detail}"
+            elif kind == "unavailable":
+                detail = f"a proxy returned the status {status} instead of a node's response"
+                message = f"{address} is unavailable: {detail}"
             else:
                 kind = "protocol"
                 message = f"{address} is not a masterless node (HTTP status {status})"

@@ -8,7 +8,14 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.api import routes_keys, routes_kv, routes_rooms
-from cluster.api.http import ApiContext, HttpError, HttpRequest, HttpResponse, ServedNode
+from cluster.api.http import (
+    COMMON_HEADERS,
+    ApiContext,
+    HttpError,
+    HttpRequest,
+    HttpResponse,
+    ServedNode,
+)
 from cluster.client.protocol import HttpReply, Request
 
 ROUTES: Final = tuple(
@@ -28,11 +35,7 @@ async def serve(node: ServedNode, request: Request) -> HttpReply:
         )
     except HttpError as error:
         response = error.to_response()
-    headers = {
-        "Server": "masterless",
-        "Content-Type": response.content_type,
-        **response.headers,
-    }
+    headers = {**COMMON_HEADERS, "Content-Type": response.content_type, **response.headers}
     return HttpReply(response.status, headers, response.body)
 
 

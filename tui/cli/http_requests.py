@@ -135,6 +135,12 @@ def _describe_client_error(
         )
     if error.kind == "protocol":
         return NotANodeError(address, error.status)
+    if error.kind == "unavailable" and not error.code:  # The response is a proxy's own.
+        is_unknown = isinstance(error, OutcomeUnknownError)
+        message = f"{error}. {direct_step(failure)}"
+        return CommandError(
+            message, EXIT_UNREACHABLE, "outcome-unknown" if is_unknown else "no-answer"
+        )
     message = f"request to {address} failed ({error.code}): {error.detail}"
     if failure.kind == "overloaded":
         return OverloadError(f"{message.rstrip('.')}. {direct_step(failure)}")
