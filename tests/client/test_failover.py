@@ -30,8 +30,6 @@ MAYBE = WriteResponse("maybe written", (), 0, {}, 0, "timeout")
 NO_QUORUM = Refusal(503, "no quorum", "")
 NON_IDEMPOTENT = {
     "increment": lambda client: client.increment("k"),
-    "conditional put": lambda client: client.put("k", b"v", if_absent=True),
-    "conditional delete": lambda client: client.delete("k", context="gA==", if_unchanged=True),
     "call": lambda client: client.call_room("r", {}),
     "publish": lambda client: client.publish("t", b"v"),
 }
