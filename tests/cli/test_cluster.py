@@ -138,8 +138,8 @@ def test_typed_values_can_be_updated_and_read(at: str, nodes: list[dict[str, Any
 @pytest.mark.slow
 def test_siblings_are_shown_and_resolved_with_their_context(at: str) -> None:
     run("kv", "put", "both", "x", "--at", at)
-    second = run("kv", "put", "both", "y", "--at", at)
-    assert b"--context" in second.stderr
+    second = run("kv", "put", "both", "y", "--no-replace", "--at", at)
+    assert b"kv get both" in second.stderr
     got = run_json("kv", "get", "both", "--at", at)
     assert got["status"] == 300
     assert {b64decode(s["value"]) for s in got["answer"]["siblings"]} == {b"x", b"y"}

@@ -1,4 +1,4 @@
-"""Tests of `kv list`, `kv put --replace`, and the commands that `kv` prints for pasting."""
+"""Tests of `kv list`, `kv put`, and the commands that `kv` prints for pasting."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import os
 import shlex
 import subprocess
 import sys
+from argparse import Namespace
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
@@ -20,6 +21,8 @@ from cluster.facts import Fact, ProcessObserved
 from cluster.values.members import Address, NodeId
 from masterless import Simulation
 from tests.tui.story import QUIET, scene_at
+from tui.cli.commands.operate import _confirm_forget
+from tui.cli.errors import CommandError
 from tui.sources.own_clusters import ClusterListing
 from tui.view.shell_words import shell_command
 
@@ -89,17 +92,54 @@ def test_put_that_makes_siblings_prints_the_command_that_replaces_them(
 ) -> None:
     *_, key, value = arguments
     cluster.client().put(key, "old")
-    put = run("kv", "put", "--at", f"https://{AT}", *arguments, in_terminal=True)
+    put = run("kv", "put", "--no-replace", "--at", f"https://{AT}", *arguments, in_terminal=True)
     assert len(cluster.client().get(key).values) == 2
     assert {f"https://{AT}", *arguments} <= set(put.printed_command)
 
     replaced = run(*put.printed_command, in_terminal=True)
-    assert (replaced.status, "--replace" in replaced.err) == (0, False)
+    assert (replaced.status, "kv put" in replaced.err) == (0, False)
     assert cluster.client().get(key).values == (value.encode(),)
 
 
+def test_put_replaces_by_default_and_get_fails_for_siblings(cluster: Simulation, run: Run) -> None:
+    for colour in ("red", "blue"):
+        assert run("kv", "put", "colour", colour, "--at", AT).status == 0
+    assert run("kv", "get", "colour", "--at", AT)[:2] == (0, "blue")
+
+    assert run("kv", "put", "colour", "green", "--no-replace", "--at", AT).status == 0
+    assert set(cluster.client().get("colour").values) == {b"blue", b"green"}
+    assert run("kv", "get", "colour", "--at", AT).status == 1
+    assert run("kv", "get", "colour", "--json", "--at", AT).status == 1
+
+
+@pytest.mark.usefixtures("cluster")
+@pytest.mark.parametrize("verb", ["get", "list"])
+def test_advice_for_a_missing_address_keeps_the_double_hyphen(run: Run, verb: str) -> None:
+    run("kv", "put", "--at", AT, "--", "-k", "v")
+    advice = run("kv", verb, "--", "-k").err.rpartition("run: masterless ")[2]
+    assert run(*shlex.split(advice.replace("HOST:PORT", AT))).status == 0
+
+
+def test_advice_to_confirm_forget_keeps_the_double_hyphen() -> None:
+    args = Namespace(prog="masterless", nodes=["-n1"], at=AT, json=True, yes=False)
+    with pytest.raises(CommandError) as raised:
+        _confirm_forget(args, [])
+    assert str(raised.value).endswith(f"masterless forget --at {AT} --yes -- -n1")
+
+
+def test_terminal_gets_bidirectional_overrides_escaped(
+    cluster: Simulation, run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    value = "a\N{RIGHT-TO-LEFT OVERRIDE}b\N{RIGHT-TO-LEFT ISOLATE}"
+    cluster.client().put("k", value)
+    assert run("kv", "get", "k", "--at", AT).out == value
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    assert run("kv", "get", "k", "--at", AT).out == "a\\u202eb\\u2067\n"
+    assert run("kv", "get", "k", value, "--at", AT).err.isascii()
+
+
 def test_replace_warns_if_it_cannot_read_the_key(cluster: Simulation, run: Run) -> None:
-    words = ("kv", "put", "cart", "x", "--replace", "-w", "1", "--json", "--at", AT)
+    words = ("kv", "put", "cart", "x", "-w", "1", "--json", "--at", AT)
     assert run(*words).err == ""
     cluster.split("n1")
     cluster.run(5)
@@ -232,13 +272,13 @@ def test_replacing_the_siblings_of_a_read_keeps_their_type(cluster: Simulation, 
 @pytest.mark.usefixtures("cluster")
 def test_redirected_advice_escapes_a_binary_key(run: Run) -> None:
     run("kv", "put", "b\udcff", "1", "--at", AT)
-    assert "get $'b\\377' " in run("kv", "put", "b\udcff", "2", "--at", AT).err
+    assert "get $'b\\377' " in run("kv", "put", "b\udcff", "2", "--no-replace", "--at", AT).err
 
 
 @pytest.mark.wording
 def test_a_placeholder_for_a_long_value_is_explained(cluster: Simulation, run: Run) -> None:
     cluster.client().put("cart", "old")
-    put = run("kv", "put", "cart", "x" * 3000, "--at", AT, in_terminal=True)
+    put = run("kv", "put", "cart", "x" * 3000, "--no-replace", "--at", AT, in_terminal=True)
     assert all("VALUE" in line for line in put.err.splitlines()[-2:])
 
 
@@ -260,7 +300,7 @@ def test_replace_with_a_smaller_quorum_replaces_what_it_can_read(
     cluster.client().put("cart", "old", w=3)
     cluster.split("n1")
     cluster.run(5)
-    assert run("kv", "put", "cart", "new", "--replace", "-w", "1", "--at", AT).status == 0
+    assert run("kv", "put", "cart", "new", "-w", "1", "--at", AT).status == 0
     assert cluster.client("n1").get("cart", r=1).values == (b"new",)
 
 
@@ -276,7 +316,7 @@ def test_put_on_a_counter_names_the_option_that_overwrites_it(
     cluster: Simulation, run: Run
 ) -> None:
     assert run("kv", "update", "a", "--type", "counter", "--add", "1", "--at", AT).status == 0
-    refusal = run("kv", "put", "a", "text", "--at", AT)
+    refusal = run("kv", "put", "a", "text", "--no-replace", "--at", AT)
     assert (refusal.status, "--replace" in refusal.err) == (2, True)
     assert run("kv", "put", "a", "text", "--replace", "--at", AT).status == 0
     assert cluster.client().get("a").values == (b"text",)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import re
-import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -22,6 +21,7 @@ from tui.cli.options import appearance_from_args
 from tui.cli.output import say, warn
 from tui.cli.parser import Parser
 from tui.names import SCREEN_TITLES, ScreenName
+from tui.view.shell_words import quote_path
 
 if TYPE_CHECKING:
     from cluster.config import TimeUs
@@ -178,7 +178,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> ExitStat
     if problem := recording.error or TRUNCATED_MESSAGE * (
         recording.cut_off and not recording.being_written
     ):
-        name = shlex.quote(str(args.file))
+        name = quote_path(args.file)
         warn(f"{args.file}: {problem}. To repair it, run: {args.prog} record --repair {name}")
     return EXIT_OK
 

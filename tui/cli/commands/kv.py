@@ -6,7 +6,6 @@ import argparse
 import json
 import os
 import re
-import shlex
 import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
@@ -42,7 +41,7 @@ from tui.cli.text.kv import (
     kv_stdout_bytes,
     kv_terminal_lines,
 )
-from tui.view.shell_words import shell_command
+from tui.view.shell_words import command_with_operands
 
 if TYPE_CHECKING:
     from cluster.client.results import KeyResult
@@ -55,7 +54,7 @@ To store digits as a string, include double quotes in the argument: --add '"5"'.
 
 
 _SUBCOMMAND_HELP: Final = {
-    "get": "Print the value of a key",
+    "get": "Print the value of a key, and exit with status 1 if the key is missing or has siblings",
     "put": "Write a value to a key",
     "delete": "Delete a key",
     "update": "Update a CRDT value, such as a counter, set or map",
@@ -65,7 +64,7 @@ _REPEATED_VALUE_CHARACTERS_MAX: Final = 200
 _LIST_HELP: Final = "List the stored keys, by reading every record on every node"
 _VERB_FOR_WORD: Final = {"set": "put", "keys": "list", "ls": "list", "scan": "list"}
 _CONTEXT_HELP: Final = {
-    "put": "Causal context printed by an earlier get. The write replaces only the versions that this get returned (default: keep all existing versions)",
+    "put": "Causal context printed by an earlier get. The write replaces only the versions that this get returned (default: read the key first)",
     "delete": "Causal context printed by an earlier get, whose versions are deleted (default: read the key first)",
 }
 
@@ -96,7 +95,7 @@ def add_kv_command(commands: Commands) -> None:
         if verb == "get":
             help_text = f"{ADDRESS_HELP} {DEFAULT_ADDRESS_HELP}"
             sub.add_argument("--at", type=parse_node_address, metavar="ADDRESS", help=help_text)
-            default_to_own_cluster(sub, "at", lambda args: [shlex.quote(args.key), "--at"])
+            default_to_own_cluster(sub, "at", lambda args: [args.key])
         else:
             add_node_address_option(sub)
         letter, kind, role = (
@@ -119,8 +118,13 @@ def add_kv_command(commands: Commands) -> None:
 def _add_context_options(parser: argparse.ArgumentParser, verb: str) -> None:
     versions = parser.add_mutually_exclusive_group()
     if verb == "put":
-        help_text = "Read the key first, and replace the values that it has"
+        help_text = "Read the key first, and replace the values that it has (default)"
         versions.add_argument("--replace", action="store_true", help=help_text)
+        help_text = (
+            "Add the value as a sibling of any existing values. The architectures failover and "
+            "majority have no siblings, so they replace the value"
+        )
+        versions.add_argument("--no-replace", action="store_true", help=help_text)
     versions.add_argument("--context", type=parse_header_value, help=_CONTEXT_HELP[verb])
 
 
@@ -223,8 +227,8 @@ def _is_valid_causal_context(text: str) -> bool:
 
 
 def _send_kv_request(args: argparse.Namespace) -> KeyResult:
-    """Send the request. Without `--context`, a delete and a put with `--replace` supersede the
-    versions that the client reads first. Any other put replaces no existing version.
+    """Send the request. Without `--context`, a delete and a put supersede the versions that the
+    client reads first. A put with `--no-replace` has an empty context.
     """
     from cluster.client.errors import ClientError
 
@@ -240,7 +244,7 @@ def _send_kv_request(args: argparse.Namespace) -> KeyResult:
     with connect(args.at) as client:
         try:
             if args.verb == "put":
-                context = None if args.replace else args.context or ""
+                context = "" if args.no_replace else args.context
                 return client.put(key, body, context=context, content_type=args.type, w=args.quorum)
             if args.verb == "delete":
                 return client.delete(key, context=args.context, w=args.quorum)
@@ -297,7 +301,7 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> ExitStatus:
         )
     if status == 404:
         warn(f"{args.prog}: key {args.key!r} not found: {parse_json(body)['detail']}")
-    return EXIT_FAILURE if status == 404 else EXIT_OK
+    return EXIT_FAILURE if status in (300, 404) else EXIT_OK
 
 
 def _print_value_and_notes(value: bytes, notes: list[str]) -> None:
@@ -329,11 +333,10 @@ def _follow_up_commands(args: argparse.Namespace, response: KvResponse) -> Follo
 
     def command(verb: str, arguments: list[str], options: list[str]) -> str:
         options = [*options, "--at", address_to_type(args.at)]
-        if any(word.startswith("-") for word in arguments):
-            return shell_command(args.prog, ["kv", verb, *options, "--", *arguments])
-        return shell_command(args.prog, ["kv", verb, *arguments, *options])
+        return command_with_operands(args.prog, ["kv", verb], arguments, options)
 
-    value, options = "VALUE", ["--replace"]
+    value = "VALUE"
+    options: list[str] = []
     if args.verb == "put":
         if args.value != "-" and len(args.value) <= _REPEATED_VALUE_CHARACTERS_MAX:
             value = args.value

@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import os
 import re
-import shlex
 import sys
 
 from cluster.errors import ExitStatus
@@ -33,7 +32,7 @@ def add_list_arguments(parser: Parser) -> None:
     parser.add_flag("--here", "List only the records of the node at --at, which might be stale")
     parser.add_flag("--json", "Print the list as JSON, including whether it is complete")
     parser.set_defaults(run=kv_list_command)
-    default_to_own_cluster(parser, "at", _words_before_address)
+    default_to_own_cluster(parser, "at", lambda args: [args.prefix] if args.prefix else [])
     run: CommandHandler = parser.get_default("run")
 
     def require_node_for_here(args: argparse.Namespace) -> ExitStatus:
@@ -42,10 +41,6 @@ def add_list_arguments(parser: Parser) -> None:
         return run(args)
 
     parser.set_defaults(run=require_node_for_here)
-
-
-def _words_before_address(args: argparse.Namespace) -> list[str]:
-    return [shlex.quote(args.prefix), "--at"] if args.prefix else ["--at"]
 
 
 def kv_list_command(args: argparse.Namespace) -> ExitStatus:

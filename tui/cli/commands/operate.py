@@ -26,6 +26,7 @@ from tui.cli.options import add_address_alias, add_address_argument, add_node_ad
 from tui.cli.output import print_result, redirect_to_devnull, say, warn
 from tui.cli.parser import Commands
 from tui.cli.text.layout import output_width, wrap_lines
+from tui.view.shell_words import command_with_operands
 
 if TYPE_CHECKING:
     pass
@@ -199,7 +200,7 @@ def forget_command(args: argparse.Namespace) -> ExitStatus:
         result = node_removal_preview(view, now, names)
     if args.json and not args.yes:
         return print_result(to_json(result))
-    if not _confirm_forget(args, shlex.join(names), format_removal_preview(result)):
+    if not _confirm_forget(args, format_removal_preview(result)):
         return EXIT_FAILURE
     send_command(args.at, "POST", "/command", {"command": "forget", "nodes": names})
     node_names = " ".join(names)
@@ -240,7 +241,7 @@ def _accept_loss(args: argparse.Namespace) -> ExitStatus:
     addresses = loss_reporters(view, now)
     if not addresses:
         raise CommandError("the nodes are too old to accept a loss. Upgrade them first", EXIT_USAGE)
-    if not _confirm_forget(args, "--accept-loss", format_loss_preview(result)):
+    if not _confirm_forget(args, format_loss_preview(result)):
         return EXIT_FAILURE
     body = {"command": "accept-loss", "partitions": result["partitions"]}
     for node_address in addresses:
@@ -248,10 +249,12 @@ def _accept_loss(args: argparse.Namespace) -> ExitStatus:
     return print_result(to_json({**result, "done": True}) if args.json else ["Accepted the loss."])
 
 
-def _confirm_forget(args: argparse.Namespace, arguments: str, preview: list[str]) -> bool:
+def _confirm_forget(args: argparse.Namespace, preview: list[str]) -> bool:
     """Print the preview of a `forget` command, and return whether the user agrees to it."""
-    at = shlex.quote(address_to_type(args.at))
-    command_line = f"{args.prog} forget {arguments} --at {at} --yes"
+    options = ["--at", address_to_type(args.at), "--yes"]
+    if not args.nodes:
+        options.insert(0, "--accept-loss")
+    command_line = command_with_operands(args.prog, ["forget"], args.nodes, options)
     try:
         if not args.json:
             print_result(wrap_lines(preview, output_width()), streaming=not args.yes)

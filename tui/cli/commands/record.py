@@ -18,6 +18,7 @@ from tui.sources.live import LiveSource, now_us
 from tui.sources.polled import ExternalClusterSource, open_fact_source
 from tui.terminal import is_ansi_terminal
 from tui.view.format import counted, format_bytes, format_stopwatch
+from tui.view.shell_words import quote_path
 
 RECORD_PERIOD_S: Final = 0.1
 POLLS_PER_UPDATE: Final = 10
@@ -69,7 +70,7 @@ def file_write_error(path: Path, recorder: Recorder, error: OSError, prog: str) 
         )
     advice = (
         f"The {recorder.facts_written:,} events written so far are intact. To view them, run: {prog} "
-        f"replay {path}"
+        f"replay {quote_path(path)}"
     )
     return CommandError(f"cannot write to {path}: {reason}. {advice}", EXIT_FAILURE)
 
@@ -119,7 +120,7 @@ def _print_summary(recorder: Recorder, path: Path, address: str, prog: str) -> E
             f"The recording is complete, but its file was moved. To view the recording, run: {prog} replay NEW_PATH"
         )
     else:
-        say(f"To view the recording, run: {prog} replay {path}")
+        say(f"To view the recording, run: {prog} replay {quote_path(path)}")
     return EXIT_OK
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import argparse
 import re
-import shlex
 from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -17,6 +16,7 @@ from cluster.errors import ExitStatus
 from tui.cli.argument_types import parse_seconds
 from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError, OptionError
 from tui.cli.output import say, warn
+from tui.view.shell_words import quote_path
 
 if TYPE_CHECKING:
     from cluster.sim.interactive.commands import AdvanceTime, Setup, SimResponse
@@ -107,8 +107,8 @@ def record_simulation(
         raise
     say(f"{path}: {format_progress(recorder, simulation.now)}, seed {setup.seed}")
     export_s = min(20, duration_us // 1_000_000)
-    quoted_path = shlex.quote(str(path))
-    page_path = shlex.quote(str(path.with_suffix(".html")))
+    quoted_path = quote_path(path)
+    page_path = quote_path(path.with_suffix(".html"))
     say(
         f"To view the recording, run: {prog} replay {quoted_path} (add --export {page_path} --for {export_s} "
         "to create a web page)"

@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 
 from cluster.input_limits import parse_json
 from tui.terminal import strip_control_bytes
-from tui.view.shell_words import quote
+from tui.view.shell_words import command_with_operands
 
 _ACTION_OF_VERB: Final = {
     "get": "read from",
@@ -89,18 +89,13 @@ def kv_stderr_lines(
     """Return the lines for a redirected standard error, which scripts read: the quorum details, the
     causal context and advice on resolving siblings.
     """
-
-    def command_line(verb: str, words: str, options: str) -> str:
-        arguments = f"{options} -- {words}" if key.startswith("-") else f"{words} {options}"
-        return f"{prog} kv {verb} {arguments}"  # verbatim
-
     notes: list[str] = []
     if response.status == 300:
         notes.append(
             "The key has concurrent values (siblings). To replace them all with VALUE, run:"
         )
-        options = f"--at {quote(address)} --context {response.context}"
-        notes.append(command_line("put", f"{quote(key)} VALUE", options))
+        options = ["--at", address, "--context", response.context]
+        notes.append(command_with_operands(prog, ["kv", "put"], [key, "VALUE"], options))
     if response.proof:
         notes.append(f"quorum: {response.proof}")
     if response.context and response.status != 300:
@@ -108,12 +103,12 @@ def kv_stderr_lines(
     if _count_surviving_values(response):
         outcome = (
             "The new value was stored as a sibling of the existing value, because a write "
-            "replaces only the versions in its --context"
+            "replaces only the versions that were read before it"
             if response.verb == "put"
             else _NOT_DELETED
         )
         notes.append(f"{outcome}. To see the current values, run:")
-        notes.append(command_line("get", quote(key), f"--at {quote(address)}"))
+        notes.append(command_with_operands(prog, ["kv", "get"], [key], ["--at", address]))
     return notes
 
 
