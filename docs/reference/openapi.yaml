@@ -314,8 +314,9 @@ paths:
     delete:
       operationId: deleteKey
       summary: Delete a key.
-      description: The request deletes only the values that its context covers. Without a context, it deletes nothing.
-        In `failover` and `majority`, it needs no context.
+      description: Without a context, the node reads the key and deletes the values that it finds. With a context,
+        the request deletes the values that the context covers, or the current value in `failover` and `majority`.
+        An empty context deletes nothing, and so does a write ID without a context or a condition.
       security:
       - token:
         - write
@@ -1469,8 +1470,8 @@ components:
       description: A token is required only if the node was started with --token-file.
   headers:
     X-Masterless-Context:
-      description: The causal context of the key. Send it with your next write to replace the values that you have
-        read.
+      description: The causal context of the key. It has at most 1,600 characters. Send it with your next write
+        to replace the values that you have read.
       schema:
         type: string
     X-Masterless-Proof:
@@ -2235,7 +2236,8 @@ x-error-codes:
   quorum not reached: Too few replicas acknowledged the write. If `may_still_land` is true, the write might still
     be applied.
   quorum too large: The requested quorum is larger than the number of replicas.
-  reserved key: Keys that start with `room/` can be written only by rooms.
+  reserved key: Keys that start with `room/` can be written only by rooms, and the keys `.` and `..` can only be
+    read and deleted.
   reserved topic: Only a room can publish on its topic, `room/NAME`.
   reserved type: The media type is reserved for CRDT values.
   room full: The message would make the room's state larger than its limit.
