@@ -190,8 +190,7 @@ def test_note_names_the_responding_node_and_its_token() -> None:
     assert "already" in format_reply_outcome(replace(call, act="open"))
     again = replace(call, act="open", body=b'{"made":false,"revived":true}')
     assert (
-        format_reply_outcome(again)
-        == "r on n2 was restarted after it had crashed too often (token 3 of n2)"
+        format_reply_outcome(again) == "r on n2 was stopped, and is running again (token 3 of n2)"
     )
     assert "deleted" in format_reply_outcome(replace(call, act="close"))
     assert "no result" in format_reply_outcome(replace(call, act="cast", status=202))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import SECOND
-from cluster.rooms.claims import RoomAcquirer
+from cluster.rooms.attempts import ClaimAttempts
 from cluster.rooms.process import RoomProcess
 from cluster.rooms.quiz import QuizBehaviour
 from cluster.rooms.quiz_state import Quiz, encode_quiz
@@ -53,11 +53,11 @@ def test_replies_without_a_checkpoint_are_detected(
 
 
 def test_reused_token_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
-    def same(self: RoomAcquirer, name: str, over: Token) -> Token:
+    def same(self: ClaimAttempts, room: str, floor: int) -> Token:
         out = getattr(self, "_out")  # noqa: B009
         return Token(7, out.name, out.epoch)
 
-    monkeypatch.setattr(RoomAcquirer, "_next_fencing_token", same)
+    monkeypatch.setattr(ClaimAttempts, "next_token", same)
     assert first_broken("churn") == "tokens"
 
 

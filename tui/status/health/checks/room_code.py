@@ -131,8 +131,9 @@ def _diverged_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -> F
     rooms = sorted({room for code in affected.values() for room in code.diverged})
     count = sum(code.diverged_count for code in affected.values())
     address = any_address(assessment.view, assessment.now)
-    list_states = own_command("room", operands=(address, rooms[0], "states"))
-    resolve = own_command("room", operands=(address, rooms[0], "resolve", "ID"))
+    example = rooms[0] if rooms else "NAME"
+    list_states = own_command("room", operands=(address, example, "states"))
+    resolve = own_command("room", operands=(address, example, "resolve", "ID"))
     subject = f"{'Room' if count == 1 else 'Rooms'} {_format_example_names(rooms, count)}"
     return build_alarm(
         "application-stopped",
