@@ -26,6 +26,7 @@ from cluster.output_files import (
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.output import print_result, say, warn
 from tui.dashboard.saving import DEFAULT_PERMISSIONS, is_device, write_output
+from tui.view.shell_words import quote_path
 
 if TYPE_CHECKING:
     from cluster.experiments.pairs.model import ExperimentRecord
@@ -340,7 +341,7 @@ def record_rehearsal(
         if path.stat().st_size:
             warn(
                 f"free some disk space, then repair the recording with: {prog} record --repair "
-                f"{path}"
+                f"{quote_path(path)}"
             )
         return
     say(

@@ -821,7 +821,7 @@ paths:
                 $ref: '#/components/schemas/Error'
         '409':
           description: 'The request failed. Error codes: `given up`, `diverged`, `not diverged`, `no such state`,
-            `no rooms`, `context too long`, `too many siblings`.'
+            `other keep`, `no rooms`, `context too long`, `too many siblings`.'
           content:
             application/json:
               schema:
@@ -2231,6 +2231,7 @@ x-error-codes:
     quorum, or because it is the fixed master.
   undone: The leave was cancelled, so the node remains a member.
   nothing to drain: The architecture of the cluster doesn't support draining.
+  other keep: The room is already open with a different `keep` mode.
   overload: The node has too many connections or pending requests. Retry later.
   quorum fixed: The architecture of the cluster doesn't accept the `r`, `w`, `pr` and `pw` parameters.
   quorum not reached: Too few replicas acknowledged the write. If `may_still_land` is true, the write might still

@@ -124,7 +124,7 @@ operations:
         headers: &room_headers [X-Masterless-Room-Node, X-Masterless-Room-Token]
       201: {text: The room was created., schema: RoomResult, headers: *room_headers}
       202: {text: The cast was accepted., schema: RoomResult, headers: *room_headers}
-    errors: [bad room name, bad act, bad behaviour, bad keep, bad number, bad message, not understood, unknown behaviour, no such room, given up, diverged, not diverged, no such state, no rooms, context too long, too many siblings, message too long, room full, crashed, damaged, mailbox full, no home, no master, no quorum, no worker, not known, not started, overload, too many hints, too many rooms, leaving, rejoining, stopped, wrong options, unknown]
+    errors: [bad room name, bad act, bad behaviour, bad keep, bad number, bad message, not understood, unknown behaviour, no such room, given up, diverged, not diverged, no such state, other keep, no rooms, context too long, too many siblings, message too long, room full, crashed, damaged, mailbox full, no home, no master, no quorum, no worker, not known, not started, overload, too many hints, too many rooms, leaving, rejoining, stopped, wrong options, unknown]
   DELETE /rooms/NAME:
     id: closeRoom
     summary: Close a room and delete its state.

@@ -45,8 +45,13 @@ LIMITS: dict[str, list[float]] = {
     "Value, or any other HTTP request body": [DATA.value_bytes_max],
     "`Content-Type` of a value": [routes_kv._MEDIA_TYPE_CHARS_MAX],
     "Siblings of a key": [DATA.siblings_max, DATA.record_bytes_max],
-    "Causal context of a key": [DATA.context_entries_max],
-    "Causal context in a request": [bound(versions.ClientContext), bound(versions.Actor)],
+    "Causal context of a key": [DATA.context_entries_max, bound(versions.Context)],
+    "Causal context in a request": [
+        bound(versions.ClientContext),
+        bound(versions.Actor),
+        versions.UNSEEN_COUNTER_MAX,
+    ],
+    "Causal context in an HTTP response": [versions.HEADER_CONTEXT_BYTES_MAX * 4 / 3],
     "Write ID": [longest(write_ids._IDENTIFIER)],
     "Receipts in a key's record": [config.RECEIPTS_MAX, config.REPEAT_RECEIPTS_MAX],
     "Older receipts that a node keeps in memory": [DATA.archived_receipts_max],
@@ -219,6 +224,7 @@ INTERNAL = {
     "transfer.REQUESTS_MAX",
     "transfer.RETRIES_MAX",
     "versions.LEAVES_MAX",
+    "versions.MESSAGE_CONTEXT_BYTES_MAX",
 }
 """Bounds on batches, caches, retries and messages. They reject no input, so the page omits them."""
 
