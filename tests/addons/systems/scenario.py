@@ -94,7 +94,7 @@ class Observation(NamedTuple):
         actual = self.diagnoses[0], " ".join(self.finding.nodes), " ".join(self.finding.must_start)
         assert actual == (diagnosis, nodes, must_start), actual
         assert self.codes[:1] == ([self.finding.code] if self.finding.alarm else []), self.codes
-        assert self.status.fine != self.finding.alarm
+        assert bool(self.status.reasons) == self.finding.alarm
         message = describe_finding(self.finding)
         assert all(datum in message for datum in data), message
 

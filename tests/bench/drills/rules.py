@@ -139,11 +139,11 @@ def judge_verdict(
     """
     if report.exit_status == 3 and not set(report.listed) & set(readable):
         return
-    if report.exit_status not in (0, 1) or not report.document:
+    if report.exit_status not in (0, 1, 4) or not report.document:
         yield Violation("no-verdict", f"exit status {report.exit_status}: {report.verdict}")
         return
     reasons = report.document["reasons"]
-    if client.failing and report.exit_status == 0:
+    if client.failing and report.exit_status != 1:
         yield Violation("missed-outage", report.verdict)
     is_reassuring = report.verdict.startswith("Still serving")
     if is_reassuring and client.fails_everywhere and not any(map(system.claim, reasons)):

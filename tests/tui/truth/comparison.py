@@ -385,7 +385,7 @@ def effect_on_clients(out: Outputs) -> Contradictions:
 
 def impacts_in_report(out: Outputs) -> Contradictions:
     has_impact = any(line.startswith("| Impact |") for line in out.report)
-    if has_impact == out.json["fine"]:
+    if has_impact != bool(out.json["reasons"]):
         yield f"JSON has {len(out.json['reasons'])} problems, unlike the report: {out.title}"
 
 

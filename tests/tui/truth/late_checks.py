@@ -86,7 +86,7 @@ def differences_from_status(observer: LateObserver, view: ClusterView) -> Iterat
     now = observer.now
     status = observer.status()
     late, cold = build_status(view, now), build_status(status, observer.now)
-    if late.fine != cold.fine:
+    if bool(late.reasons) != bool(cold.reasons):
         yield f"the verdicts differ: {late.verdict} | {cold.verdict}"
     if late.advice != cold.advice:
         yield f"the steps differ: {late.advice} | {cold.advice}"

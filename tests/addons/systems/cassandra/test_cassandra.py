@@ -248,7 +248,7 @@ async def test_join_is_repeated_with_the_option_that_cassandra_5_requires(case: 
 async def test_diagnoses(name: str, variant: str, diagnoses: list[str], fine: bool) -> None:
     seen = await getattr(scenarios, name).last(variant)
     assert {*diagnoses} <= {*seen.diagnoses}
-    assert seen.status.fine == fine
+    assert bool(seen.status.reasons) != fine
     assert all(0 < len(f.short_step) <= 60 for f in seen.view.adapter_findings if f.alarm)
 
 

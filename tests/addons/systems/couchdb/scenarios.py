@@ -36,11 +36,11 @@ async def maintenance_and_a_failure(session: Session) -> None:
 async def split(session: Session) -> None:
     cluster, inspector = await _inspect(session)
     cluster.split(C1, C2)
-    session.observations.append(await inspector.until(lambda seen: not seen.status.fine))
+    session.observations.append(await inspector.until(lambda seen: bool(seen.status.reasons)))
 
 
 @scenario()
 async def node_hangs(session: Session) -> None:
     cluster, inspector = await _inspect(session)
     cluster.nodes[C2].running.clear()
-    session.observations.append(await inspector.until(lambda seen: not seen.status.fine))
+    session.observations.append(await inspector.until(lambda seen: bool(seen.status.reasons)))

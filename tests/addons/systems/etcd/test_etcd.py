@@ -250,7 +250,7 @@ async def test_member_that_is_cut_off_rejects_its_clients() -> None:
 
 async def test_member_is_behind_only_if_it_lacks_old_entries() -> None:
     observations = await scenarios.members_fall_behind.run()
-    assert all(seen.status.fine for seen in observations[:8])
+    assert not any(seen.status.reasons for seen in observations[:8])
     observations[-1].expect("copies-missing/log-behind", "n1 n3", "8,900")
     assert observations[-1].finding.clients_served
 
@@ -310,7 +310,7 @@ async def test_missing_user_is_an_authentication_error() -> None:
 
 async def test_member_whose_metrics_hang_still_responds() -> None:
     seen = await scenarios.metrics_hang.last()
-    assert (seen.status.fine, seen.status.agree, len(seen.poll.rows)) == (True, True, 3)
+    assert (seen.status.reasons, seen.status.agree, len(seen.poll.rows)) == ([], True, 3)
 
 
 async def test_single_slow_read_does_not_count_as_sustained(
@@ -341,7 +341,7 @@ async def test_without_metrics_only_a_refused_connection_is_a_failure(play: Play
     cluster = play("quiet")
     for answer in cluster.answers.values():
         del answer[etcd_member.METRICS]
-    assert (await cluster.look()).fine
+    assert not (await cluster.look()).reasons
     del cluster.answers[AT_N3]
     await cluster.play()
     assert (await cluster.look(1)).reasons[0].word == "no-spare"

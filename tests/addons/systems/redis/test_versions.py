@@ -25,5 +25,5 @@ async def test_version_of_one_node(
     seen = cluster.observations[-1]
     assert [finding.code for finding in seen.poll.findings] == notices
     assert (not seen.poll.skipped_checks) == is_verified
-    assert status.fine
+    assert (status.reasons, status.fine) == ([], status.verified)
     assert (version in status.verdict) == bool(notices)

@@ -97,7 +97,7 @@ async def test_home_screen(
 async def test_no_screen_sounds_healthy_during_an_alarm() -> None:
     for recording in outages.RECORDINGS:
         seen = await outages.recording.last(recording)
-        if not seen.status.fine:
+        if seen.status.reasons:
             screens = "".join((*seen.home(120), *ring.paint(seen.scene, 120, 36).lines()))
             assert "every copy is where it belongs" not in screens, recording
             assert "Nothing is due" not in screens, recording

@@ -151,7 +151,7 @@ def test_a_skipped_check_is_not_reported_as_health() -> None:
     assert report.verdict.startswith(
         f"Unverified: could not check the alarms on {B}: permission denied."
     )
-    assert (report.fine, report.skipped_checks[0].nodes) == (True, [B])
+    assert (report.reasons, report.skipped_checks[0].nodes) == ([], [B])
     assert cluster_state(cluster.view, cluster.at) == "UNVERIFIED"
     cluster.down = {D}
     cluster.poll(2)

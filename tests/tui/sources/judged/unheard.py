@@ -94,7 +94,7 @@ class Watch:
     @property
     def fine(self) -> bool:
         """Whether the `status` command would report the cluster as healthy."""
-        return build_status(self.view, self.at).fine
+        return not build_status(self.view, self.at).reasons
 
     def word(self, name: NodeId) -> str:
         """Return a member's state as `status` reports it."""

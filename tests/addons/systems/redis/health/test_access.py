@@ -46,7 +46,7 @@ async def test_nodes_with_different_passwords_are_an_alarm(variant: str, subcode
 
 
 async def test_rejected_user_is_no_alarm_because_clients_may_use_another() -> None:
-    assert (await access.different_passwords.last("user")).status.fine
+    assert not (await access.different_passwords.last("user")).status.reasons
 
 
 @pytest.mark.parametrize("variant", access.replica_removed.variants)

@@ -115,7 +115,7 @@ async def test_recent_start_does_not_displace_the_note_about_an_empty_restart(
     seen = await observe(cluster)
     assert seen.diagnoses == ["began-empty/all-masters"]
     assert seen.finding.impact in seen.status.verdict
-    assert (seen.status.fine, seen.status.verified) == (True, False)
+    assert (seen.status.reasons, seen.status.verified) == ([], False)
 
 
 @pytest.mark.parametrize("keys", ["keys=900,expires=0", "keys=900,expires=900,avg_ttl=86400000"])

@@ -83,7 +83,7 @@ async def test_status_log_and_screens_show_the_same_verdict(case: str) -> None:
 async def test_unusual_but_healthy_cluster_raises_no_alarm(case: str) -> None:
     seen = await outages.recording.last(case)
     assert seen.diagnoses == HEALTHY[case]
-    assert (seen.status.agree, seen.status.fine, seen.codes) == (True, True, [])
+    assert (seen.status.agree, seen.status.reasons, seen.codes) == (True, [], [])
     assert len(seen.status.nodes) == 3
 
 
