@@ -14,13 +14,15 @@ from typing import Final
 from cluster.config import DEMO
 from cluster.facts import SnapshotTaken
 from cluster.values.link_evidence import GAP_US
-from cluster.values.members import NodeId
+from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import DiskUsage, RecentOperations, RoomCode
 
 OVERDUE_US: Final = DEMO.data.operation_timeout_us
 """Duration from which a commit is too late for the request that waits for it."""
 LOW_DISK_BYTES: Final = 100_000_000
 LOW_DISK_SHARE_OF_DATA: Final = 0.1
+_NOTICES: Final = ("disk-low", "partial-link", "peer-restarts")
+"""The problems that don't prove an alarm of `status`."""
 
 
 def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
@@ -28,6 +30,8 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
     losses = {report.state for report in state.lost_partitions or ()}
     voting, rooms = state.voting, state.room_code or RoomCode()
     unproven = [state.name] if state.unproven else []
+    claims = (member.claim for member in state.members if not member.claim.is_forcibly_removed)
+    departed = {claim.name for claim in claims if claim.state is MemberState.LEFT}
     return {
         "replicas-lost": "lost" in losses,
         "owners-removed": "unreachable" in losses,
@@ -38,6 +42,10 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
         "writes-discarded": bool(state.discarded_writes),
         "corrupt-records": bool(state.blocked_keys or (voting and voting.blocked_keys)),
         "other-cluster": any(other.has_same_members for other in state.other_clusters),
+        "seed": any(
+            other.relation == "seed" and not other.has_former_address
+            for other in state.other_clusters
+        ),
         "disk-error": bool(state.disk_error),
         "disk-low": state.disk_usage is not None and is_disk_low(state.disk_usage),
         "disk-hung": is_disk_hung(state.recent),
@@ -47,14 +55,25 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
         "founder-without-vote": bool(
             voting and state.name in voting.founders and not voting.can_vote
         ),
+        "founder-left": bool(voting and not departed.isdisjoint(voting.founders)),
         "room-worker-fails": bool(rooms.worker_error),
         "room-kind-missing": bool(rooms.unrunnable_count),
         "room-diverged": bool(rooms.diverged_count),
         "room-quarantined": bool(rooms.quarantined_count),
+        "room-lacks-majority": bool(rooms.blocked_count),
         # Only a comparison of both ends can tell a firewall from a stall or from packet loss.
         "partial-link": bool(state.path_problems),
         "peer-restarts": bool(state.repeated_restarts),
     }
+
+
+def knows_of_alarm(state: SnapshotTaken) -> bool:
+    """Return whether the node's own state shows a problem for which `status` exits with 1."""
+    problems = problems_by_code(state)
+    if any(is_present for code, is_present in problems.items() if code not in _NOTICES):
+        return True
+    expected_states = (MemberState.ALIVE, MemberState.LEFT)
+    return any(member.claim.state not in expected_states for member in state.members)
 
 
 def lapses_by_peer(state: SnapshotTaken, now: int) -> dict[str, int]:

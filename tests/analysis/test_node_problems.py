@@ -10,10 +10,10 @@ import pytest
 import yaml
 from msgspec.structs import replace
 
-from cluster.analysis.node_problems import OVERDUE_US, problems_by_code
+from cluster.analysis.node_problems import OVERDUE_US, knows_of_alarm, problems_by_code
 from cluster.config import SECOND, ArchitectureName
 from cluster.facts import Fact
-from cluster.inputs import AcceptLossCommand
+from cluster.inputs import AcceptLossCommand, LeaveCommand
 from cluster.values.members import Address, NodeId
 from cluster.values.snapshot import (
     DiskUsage,
@@ -43,6 +43,7 @@ REPORTS = {
     "writes-discarded": {"discarded_writes": 1},
     "corrupt-records": {"voting": replace(VOTER, blocked_keys=1)},
     "other-cluster": {"other_clusters": (STRANGER,)},
+    "seed": {"other_clusters": (replace(STRANGER, relation="seed"),)},
     "disk-error": {"disk_error": "full"},
     "disk-low": {"disk_usage": DiskUsage(data_bytes=1_000, free_bytes=1_000)},
     "disk-hung": {"recent": RecentOperations(latest_commit_us=OVERDUE_US)},
@@ -51,8 +52,9 @@ REPORTS = {
     "founder-without-vote": {"voting": replace(VOTER, role="damaged")},
     "room-worker-fails": {"room_code": RoomCode(worker_error="SyntaxError")},
     "room-kind-missing": {"room_code": RoomCode(unrunnable_count=1)},
-    "room-diverged": {"room_code": RoomCode(diverged_count=1)},
+    "room-diverged": {"room_code": RoomCode(diverged=("r",), diverged_count=1)},
     "room-quarantined": {"room_code": RoomCode(quarantined_count=1)},
+    "room-lacks-majority": {"room_code": RoomCode(blocked=("r",), blocked_count=1)},
     "partial-link": {"path_problems": (PathProblem(N2, "tcp-blocked", 120 * SECOND, 99),)},
     "peer-restarts": {"repeated_restarts": (RepeatedRestarts(N2, 3, 60 * SECOND),)},
 }
@@ -81,6 +83,22 @@ def test_gauge_and_status_report_the_same_problem(code):
     view = fold(ClusterView(), snapshots)
     findings = assess_health(view, view.at).findings
     assert any(SUBCODES.get(code, code) in (each.code, each.subcode) for each in findings)
+    if code != "partial-link":  # Only a comparison of both ends proves a fault.
+        assert knows_of_alarm(snapshots[0].payload) == any(each.alarm for each in findings)
+
+
+@pytest.mark.parametrize(("step", "codes"), [("leave", {"founder-left"}), ("kill", set())])
+def test_absent_founder_is_an_alarm_of_the_gauge_and_of_status(step, codes):
+    cluster = LateObserver(Schedule([4], nodes=3, architecture="majority"))
+    assert not any(knows_of_alarm(fact.payload) for fact in cluster._snapshots())
+    if step == "leave":
+        cluster.world.ask("n3", LeaveCommand(), lambda _response: None)
+    else:
+        cluster.simulation.kill("n3")
+    cluster.play([5])
+    assert exported(cluster._snapshots()) == codes
+    assert all(knows_of_alarm(fact.payload) for fact in cluster._snapshots())
+    assert assess_health(cluster.status(), cluster.now).outcome == "problem"
 
 
 @pytest.mark.parametrize(
@@ -88,7 +106,7 @@ def test_gauge_and_status_report_the_same_problem(code):
     [
         {"voting": VOTER},
         {"new_disks": (N1,), "unproven": 1},
-        {"other_clusters": (replace(STRANGER, relation="seed"),)},
+        {"other_clusters": (replace(STRANGER, relation="seed", has_former_address=True),)},
         {"recent": RecentOperations(latest_commit_us=OVERDUE_US - 1)},
     ],
 )
@@ -120,7 +138,8 @@ def test_discarded_write_is_exported_across_a_restart_until_it_is_accepted():
 
 
 def test_every_code_is_documented_and_has_one_alert():
-    codes = {*REPORTS, "ring-options-differ"}  # test_ring_options.py compares it with `status`.
+    codes = {*REPORTS, "founder-left"}
+    codes.add("ring-options-differ")  # test_ring_options.py compares it with `status`.
     assert problems_by_code(healthy_snapshots("masterless")[0].payload).keys() == codes
     patterns = re.findall(r'masterless_problem\{code=~?"(.*?)"\}', PAGE)
     patterns.append("disk-error")  # Its rule uses `masterless_disk_refusing`, which old nodes have.
