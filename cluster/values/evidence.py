@@ -32,8 +32,10 @@ ReplicaCondition = Literal["current", "behind", "diverged", "unknown"]
 """Whether a replica has the data. A current replica lacks at most the most recent writes. A diverged
 replica has different data at the same position, which replication won't repair.
 """
-CaveatKind = Literal["assumption", "no-persistence", "certificate-expiring"]
-"""The kind of a warning. An assumption is something that the system can never show."""
+CaveatKind = Literal["assumption", "no-persistence", "certificate-expiring", "stop-risk"]
+"""The kind of a warning. An assumption is something that the system can never show. A stop risk is
+harmless while the nodes run, but their orderly stop can lose data.
+"""
 
 
 class Replica(Struct, frozen=True, array_like=True):
@@ -70,13 +72,18 @@ class Replica(Struct, frozen=True, array_like=True):
 
 
 class Caveat(Struct, frozen=True, array_like=True):
-    """A warning that qualifies "Healthy" and "Safe". It never changes the exit status."""
+    """A warning that qualifies "Healthy" and "Safe". If it can lose data, no stop is "Safe"."""
 
     kind: CaveatKind
     text: str
     """A sentence without its final period."""
     nodes: tuple[NodeId, ...] = ()
     """The nodes whose stop the warning concerns. Empty if it concerns any node."""
+
+    @property
+    def can_lose_data(self) -> bool:
+        """Whether an orderly stop of one of the nodes, or its restart, can lose data."""
+        return self.kind in ("no-persistence", "stop-risk")
 
 
 class Location(Struct, frozen=True, array_like=True):

@@ -196,6 +196,10 @@ class SkippedCheck(Struct, frozen=True, array_like=True, gc=False):
     """A clause that says why, such as "permission denied"."""
     nodes: tuple[NodeId, ...] = ()
     """The nodes on which the check failed. Empty if the check concerns the whole cluster."""
+    is_lasting: bool = False
+    """Whether the check is known to fail until an operator changes something, such as a permission.
+    `status --wait` waits for any other check.
+    """
 
 
 # --- cluster-wide values, which are derived from the reports of all nodes --------------------------

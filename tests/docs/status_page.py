@@ -67,7 +67,7 @@ EXIT_NOTES = """
 An injected fault makes `status` exit with 1 only if the fault causes a problem.
 
 Closing a pipe doesn't change the exit status, so `status` reports the same result when you pipe it to `head -1`.
-A command that runs until it is interrupted, such as `status --watch`, exits with 0 when its output is closed.
+When its output is closed, `status --watch` exits with the status of its latest poll. Any other command that runs until it is interrupted then exits with 0.
 
 ## Reason codes
 
@@ -117,6 +117,7 @@ def render() -> str:
         errors.EXIT_FAILURE,
         errors.EXIT_USAGE,
         errors.EXIT_UNREACHABLE,
+        errors.EXIT_UNVERIFIED,
         errors.INTERRUPTED,
     )
     return page(

@@ -29,19 +29,20 @@ def two_clusters() -> SimulatedDeployment:
     return hosts
 
 
-def notices(hosts: SimulatedDeployment, at: str) -> dict[str, dict[str, str]]:
+def findings(hosts: SimulatedDeployment, at: str) -> dict[str, dict[str, str]]:
     report = run_with_json(hosts.world, "status", hosts.address(at))[1]
-    return {each["subcode"]: each for each in report["notices"] if each["word"] == "other-cluster"}
+    listed = (*report["reasons"], *report["notices"])
+    return {each["subcode"]: each for each in listed if each["word"] == "other-cluster"}
 
 
 @pytest.mark.parametrize("at", ["n1", "n3"])
-def test_only_strict_fails_and_the_printed_command_merges_the_clusters(at: str, capsys):
+def test_status_fails_and_the_printed_command_merges_the_clusters(at: str, capsys):
     hosts = two_clusters()
-    assert [hosts.status(at), hosts.status(at, "--strict")] == [0, 1]
+    assert [hosts.status(at), hosts.status(at, "--strict")] == [1, 1]
     assert '"join"' in capsys.readouterr().out
-    assert hosts.status(at, "--wait", "60") == 0
+    assert hosts.status(at, "--wait", "60") == 1
     assert ("n3" if at == "n1" else "n1") in capsys.readouterr().err
-    step = notices(hosts, at)["seed"]["next_step"]
+    step = findings(hosts, at)["seed"]["next_step"]
     ((body, address),) = re.findall(r"`(\{.*?\})`.*? (\S+:\d+)", step)
     (target,) = (name for name in hosts.names if hosts.address(name) == address)
     hosts.world.ask(target, JoinCommand(json.loads(body)["address"]), lambda _response: None)
@@ -82,7 +83,7 @@ def test_other_cluster_at_the_address_of_a_former_member_passes_strict(lists_old
         hosts.seeds.append("n1:7400")
         hosts.start("n4")
     hosts.sleep(20)
-    assert list(notices(hosts, "n1")) == (["former-seed"] if lists_old_cluster else [])
+    assert list(findings(hosts, "n1")) == (["former-seed"] if lists_old_cluster else [])
     assert hosts.status("n1", "--strict") == 0
     assert is_other_cluster_reported(hosts.world) == lists_old_cluster
     assert hosts.status("n4", "--strict") == int(lists_old_cluster)

@@ -43,13 +43,13 @@ def test_founder_that_has_left_counts_as_a_failed_voter(size: int) -> None:
     for seconds in (3, 30):
         nodes.sleep(seconds)
         exit_status, report = run_with_json(nodes.world, "status", nodes.address("n1"))
-        assert (exit_status, nodes.status("n1", "--strict")) == (0, 1)
+        assert (exit_status, nodes.status("n1", "--strict")) == (1, 1)
         assert figures(report["verdict"])[:3] == ["n3", str(size - 1), str(size)]
         view, now = view_of(nodes)
         codes = shown(verdict(view, now))
         assert codes[:2] == ["founder-left", "client-effect/served"]
         assert {"nodes-agree/node-left", "replica-layout/majority"}.isdisjoint(codes)
-        assert bool(reason_to_delay_restart(view, now)) == (size == 3)
+        assert reason_to_delay_restart(view, now)
         (step,) = applicable_steps(advice_steps(view, now))
         assert (step.action, list(step.nodes)) == ("restart", ["n3"])
     nodes.start("n3")

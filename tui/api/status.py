@@ -27,14 +27,12 @@ class Status:
 
     @property
     def healthy(self) -> bool:
-        """Whether the cluster is healthy. This is true if the `status` command would exit with 0."""
+        """Whether the cluster is verified and has no problem, so that `status` would exit with 0."""
         return self._report.fine
 
     @property
     def verified(self) -> bool:
-        """Whether everything could be checked. `status --strict` exits with 0 only if this property
-        and `healthy` are both true.
-        """
+        """Whether everything could be checked. If it couldn't, `healthy` is false."""
         return self._report.verified
 
     @property

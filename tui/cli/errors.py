@@ -17,6 +17,8 @@ EXIT_FAILURE: Final = 1
 EXIT_USAGE: Final = 2
 EXIT_UNREACHABLE: Final = 3
 """Exit status when no node responds at the given address."""
+EXIT_UNVERIFIED: Final = 4
+"""Exit status when a check finds no problem, but lacks some of the evidence that it needs."""
 INTERRUPTED: Final = 130
 
 

@@ -138,7 +138,10 @@ class TunnelledAdapter:
             for member, other in adapter.poller.intended_and_reached_endpoints()
             if reported_states(poll.rows, name := adapter.name_of(member)) == {MemberState.ALIVE}
         ]
-        checks = (SkippedCheck("health", notice.detail, notice.nodes) for notice in notices)
+        checks = (
+            SkippedCheck("health", notice.detail, notice.nodes, is_lasting=True)
+            for notice in notices
+        )
         return replace(
             poll,
             findings=(*poll.findings, *notices),

@@ -148,15 +148,17 @@ def skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:
         names = () if by_node.keys() == state.reports.keys() else tuple(by_node)
         short_names = [NodeId(table.partition(".")[2]) for table in tables]
         text = tables[0] if len(tables) == 1 else f"{joined(short_names)} in system_views"
-        yield SkippedCheck(text, reason, names)
+        yield SkippedCheck(text, reason, names, is_lasting=True)
     if state.owners and not any(node.tokens for node in state.owners.values()):
         partitioner = next(iter(state.reports.values())).topology.partitioner
-        yield SkippedCheck("the token ranges", f"{partitioner} is not supported")
+        yield SkippedCheck("the token ranges", f"{partitioner} is not supported", is_lasting=True)
     if unknown := [NodeId(name) for name, factors in state.keyspaces if factors is None]:
         keyspaces = f"{'keyspace' if len(unknown) == 1 else 'keyspaces'} {', '.join(unknown[:5])}"
-        yield SkippedCheck(keyspaces, "the replication strategy is not supported")
+        yield SkippedCheck(keyspaces, "the replication strategy is not supported", is_lasting=True)
     for version in _unknown_versions(state):
-        yield SkippedCheck("the cluster metadata", f"masterless doesn't know Cassandra {version}")
+        yield SkippedCheck(
+            "the cluster metadata", f"masterless doesn't know Cassandra {version}", is_lasting=True
+        )
     for name in sort_nodes(state.members - state.down):
         if (status := state.gossip_status_of(name)) not in KNOWN_STATUSES:
             reason = (

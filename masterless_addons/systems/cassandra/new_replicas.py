@@ -77,7 +77,9 @@ class NewReplicaTracker:
     def skipped_checks(self) -> Iterator[SkippedCheck]:
         """Yield the keyspaces for which no stop of a node can be called safe."""
         for keyspace in sorted(self._changes):
-            yield SkippedCheck(f"the new replicas of keyspace {keyspace}", "a repair is due")
+            yield SkippedCheck(
+                f"the new replicas of keyspace {keyspace}", "a repair is due", is_lasting=True
+            )
 
 
 def _nodes_with_new_ranges(

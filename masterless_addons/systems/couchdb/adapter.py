@@ -293,11 +293,13 @@ class CouchAdapter(PollingAdapter[NodeReply]):
                 reason = "no known HTTP address responds; add the address to the list"
             unread.setdefault(reason, []).append(name)
         for reason, names in unread.items():
-            yield SkippedCheck("the members and shards", reason, tuple(names))
+            errors = (state.errors.get(name) for name in names)
+            is_lasting = all(error is not None and error.kind == "auth" for error in errors)
+            yield SkippedCheck("the members and shards", reason, tuple(names), is_lasting)
         if loading := tuple(n for n, reply in state.replies.items() if not reply.maps.complete):
             yield SkippedCheck("all shard maps", "they are still being read", loading)
         elif self._database and self._database not in state.maps.by_database:
-            yield SkippedCheck(f"database {self._database}", "it doesn't exist")
+            yield SkippedCheck(f"database {self._database}", "it doesn't exist", is_lasting=True)
         failures = self._copy_reader.failures
         if failed := tuple(name for name in state.replies if name in failures):
             yield SkippedCheck("all shard copies", failures[failed[0]], failed)

@@ -194,7 +194,7 @@ class CouchClient:
         except PollError as error:
             if isinstance(error, LoginTimeoutError):
                 raise
-            self._skipped[label] = SkippedCheck(label, error.detail, (node,))
+            self._skipped[label] = SkippedCheck(label, error.detail, (node,), error.kind == "auth")
 
     async def _update_settings(self) -> None:
         admins, current, legacy, cluster = [

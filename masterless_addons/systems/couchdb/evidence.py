@@ -116,7 +116,7 @@ def find_skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:
         yield from reply.skipped
         if not RELEASES.supports(reply.version):
             reason = f"masterless knows CouchDB 3, but not {reply.version!r}"
-            yield SkippedCheck("the meaning of the replies", reason, (name,))
+            yield SkippedCheck("the meaning of the replies", reason, (name,), is_lasting=True)
         if reply.status not in ("ok", MAINTENANCE, *OUT_OF_SERVICE):
             reason = f"/_up reports the unknown status {reply.status!r}"
             yield SkippedCheck("the node's state", reason, (name,))

@@ -57,7 +57,10 @@ from masterless_addons.systems.erlang.health.links import (
     RECOVERY_NOTES,
     healing_conditions_and_actions,
 )
-from masterless_addons.systems.erlang.health.skipped_checks import merge_skipped_checks
+from masterless_addons.systems.erlang.health.skipped_checks import (
+    find_failed_checks,
+    merge_skipped_checks,
+)
 from masterless_addons.systems.erlang.health.versions import version_notices
 from masterless_addons.systems.erlang.members import ClusterMembers
 from masterless_addons.systems.erlang.readers.node import SLOW_POLL_EVERY_S
@@ -361,7 +364,7 @@ class ErlangAdapter:
             unsettled or measures,
             measuring=measures,
             skipped_checks=merge_skipped_checks(
-                {m.name: m.responses.skipped | m.responses.broker_skipped for m in responding}
+                {m.name: find_failed_checks(m.responses) for m in responding}
             ),
             failures=failures,
             evidence=self._health_checker.broker_evidence

@@ -432,10 +432,10 @@ _RABBITMQ: Final = Section(
             "Some queues reject new messages at their `max-length`, or are quorum queues above 80% of it, which might reject them.",
         ),
         Diagnosis(
-            "quota-used",
+            "queries-refused",
             ("rabbitmq-localhost-only",),
-            "none",
-            "The full quotas admit only users that are limited to localhost and have no connection. `--strict` fails.",
+            "affected",
+            "The full quotas admit only users that are limited to localhost and have no connection.",
         ),
         Diagnosis(
             "queries-refused",

@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.values.members import NodeId
+from cluster.values.observed import SkippedCheck
 from cluster.values.snapshot import ProcessRow, RunningApplication
 from masterless_addons.systems.erlang.rabbitmq.state import Broker
 from masterless_addons.systems.erlang.readers.libraries import (
@@ -121,8 +122,8 @@ class NodeResponses(Struct):
     broker: Broker | None = None
     skipped: dict[str, str] = {}
     """The reason for each check that couldn't be performed, by the check's subject."""
-    broker_skipped: dict[str, str] = {}
-    """The reason for each check of RabbitMQ that couldn't be performed, by the check's subject."""
+    broker_skipped: dict[str, SkippedCheck] = {}
+    """Each check of RabbitMQ that couldn't be performed, by the check's subject."""
 
 
 SHELL: Final = frozenset({"kernel", "stdlib", "compiler", "elixir", "iex", "logger", "sasl"})

@@ -26,8 +26,6 @@ LISTED_MAX = 4
 """Maximum number of names on one line. The rest are counted."""
 PREFIX = "Elixir."
 LabelAndValue = tuple[str, str]
-SubjectAndReason = tuple[str, str]
-"""A health check that was skipped, and the reason."""
 
 
 def strip_elixir_prefix(name: str) -> str:

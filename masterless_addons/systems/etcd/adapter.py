@@ -509,21 +509,25 @@ def _skipped_checks(result: PollResult, errors: EndpointErrors) -> Iterator[Skip
         yield SkippedCheck("alarms and database size", "a login needs a leader", partial)
     if blind := tuple(result.names_of(id_ for id_, m in members if not m.metrics.figures)):
         yield SkippedCheck("peer connections and disk latency", "/metrics is unavailable", blind)
-    gaps: dict[tuple[str, str], set[int]] = {}
+    gaps: dict[SkippedCheck, set[int]] = {}
     for endpoint, error in errors.items():
         id_ = _id_of(endpoint)
         if id_ in result.listed and id_ not in {*result.answers, *result.down, *result.hung}:
-            gaps.setdefault(("the status", _describe_read_failure(error)), set()).add(id_)
+            reason = _describe_read_failure(error)
+            gap = SkippedCheck("the status", reason, is_lasting=error.kind == "auth")
+            gaps.setdefault(gap, set()).add(id_)
     for id_, member in members:
         if not member.is_partial and not RELEASES.supports(member.status.version):
             reason = f"etcd {member.status.version[:20] or '?'} is an unknown version"
-            gaps.setdefault(("the meaning of the replies", reason), set()).add(id_)
+            gap = SkippedCheck("the meaning of the replies", reason, is_lasting=True)
+            gaps.setdefault(gap, set()).add(id_)
         if len(member.members) > MEMBERS_MAX:
-            gaps.setdefault(("the member list", "it is too long"), set()).add(id_)
+            gap = SkippedCheck("the member list", "it is too long", is_lasting=True)
+            gaps.setdefault(gap, set()).add(id_)
         if member.read_error and member.status.leader and not member.status.errors:
-            gaps.setdefault(("linearizable reads", member.read_error), set()).add(id_)
-    for (subject, reason), ids in sorted(gaps.items()):
-        yield SkippedCheck(subject, reason, tuple(result.names_of(ids)))
+            gaps.setdefault(SkippedCheck("linearizable reads", member.read_error), set()).add(id_)
+    for gap in sorted(gaps, key=lambda gap: (gap.subject, gap.reason)):
+        yield replace(gap, nodes=tuple(result.names_of(gaps[gap])))
 
 
 def _describe_read_failure(error: PollError) -> str:

@@ -226,7 +226,7 @@ def untried_password_checks(
     if not names or "username" in options:
         return ()
     reason = "the open connections use the old password; restart masterless to log in again"
-    return (SkippedCheck("the new password", reason, tuple(names)),)
+    return (SkippedCheck("the new password", reason, tuple(names), is_lasting=True),)
 
 
 def announced_addresses(node: NodeEntry, *, prefer_hostname: bool) -> tuple[Address, ...]:

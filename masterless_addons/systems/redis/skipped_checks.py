@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
@@ -27,26 +29,33 @@ def skipped_checks(
 
     `servers` contains the responding nodes. Only those that report a view get `CLUSTER INFO`.
     """
-    gaps: dict[tuple[str, str], list[NodeId]] = {}
+    gaps: dict[SkippedCheck, list[NodeId]] = {}
     for name, server in servers.items():
-        info = server.info
-        if "run_id" not in info:
-            gaps.setdefault((_FROM_INFO, "INFO is not permitted"), []).append(name)
-        elif version := unknown_version_reason(info):
-            gaps.setdefault(("the meaning of the replies", version), []).append(name)
-        if server.unknown_entry:
-            reason = f"CLUSTER NODES has an unknown entry ({server.unknown_entry})"
-            gaps.setdefault(("the member list", reason), []).append(name)
-        if server.lines and "cluster_state" not in info:
-            gaps.setdefault(("the cluster state", "CLUSTER INFO is not permitted"), []).append(name)
-        if info.get(PAUSE_PROBE) == "denied":
-            gaps.setdefault(("write pauses", "PFCOUNT is not permitted"), []).append(name)
+        for subject, reason in _unavailable_checks(server):
+            gaps.setdefault(SkippedCheck(subject, reason, is_lasting=True), []).append(name)
     for finding in findings:
         if finding.code == "began-empty":
-            gaps["data loss", "all masters restarted without data"] = []
+            gaps[SkippedCheck("data loss", "all masters restarted without data")] = []
         if finding.subcode == "not-in-cluster":  # Clients that use its address aren't served.
-            gaps["requests to every listed address", "a node is outside the cluster"] = []
+            subject = "requests to every listed address"
+            gaps[SkippedCheck(subject, "a node is outside the cluster")] = []
         if reason := _UNREAD_REASONS.get(finding.subcode):
-            gaps.setdefault((_FROM_INFO, reason), []).extend(finding.nodes)
-    for (subject, reason), names in gaps.items():
-        yield SkippedCheck(subject, reason, tuple(sorted(names)))
+            gap = SkippedCheck(_FROM_INFO, reason, is_lasting=finding.subcode == "login-rejected")
+            gaps.setdefault(gap, []).extend(finding.nodes)
+    for gap, names in gaps.items():
+        yield replace(gap, nodes=tuple(sorted(names)))
+
+
+def _unavailable_checks(server: RedisServer) -> Iterator[tuple[str, str]]:
+    """Yield the subject and the reason of each check that a node's permissions or version prevent."""
+    info = server.info
+    if "run_id" not in info:
+        yield _FROM_INFO, "INFO is not permitted"
+    elif version := unknown_version_reason(info):
+        yield "the meaning of the replies", version
+    if server.unknown_entry:
+        yield "the member list", f"CLUSTER NODES has an unknown entry ({server.unknown_entry})"
+    if server.lines and "cluster_state" not in info:
+        yield "the cluster state", "CLUSTER INFO is not permitted"
+    if info.get(PAUSE_PROBE) == "denied":
+        yield "write pauses", "PFCOUNT is not permitted"

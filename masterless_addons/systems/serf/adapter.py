@@ -164,7 +164,9 @@ class SerfAdapter(PollingAdapter[PolledNode]):
         measuring = self._has_unconfirmed_warning(poll)
         return replace(
             poll,
-            skipped_checks=tuple(SkippedCheck("the member list", *gap) for gap in gaps.items()),
+            skipped_checks=tuple(
+                SkippedCheck("the member list", *gap, is_lasting=True) for gap in gaps.items()
+            ),
             findings=(*findings, *poll.findings),
             measuring=measuring,
             unsettled=poll.unsettled or measuring or any(agent.may_be_slow for agent in failed),

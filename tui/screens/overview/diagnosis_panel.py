@@ -78,19 +78,15 @@ def reports_loss(scene: Scene) -> bool:
 
 
 def _has_inspected_alarm(scene: Scene) -> bool:
-    """Return whether inspected masterless nodes have an alarm, or have discarded writes."""
-    view = scene.view
-    if not is_inspected(view):
-        return False
-    return bool(assess_health(view, scene.now).alarms or discard_findings(view, scene.now))
+    """Return whether inspected masterless nodes have an alarm."""
+    return is_inspected(scene.view) and bool(assess_health(scene.view, scene.now).alarms)
 
 
 def _problems(scene: Scene) -> list[Finding]:
-    """Return the alarms to list, after any loss of writes, which is only a notice to `status`."""
-    losses = [
-        replace(each, alarm=True, cause="") for each in discard_findings(scene.view, scene.now)
-    ]
-    return [*losses, *assess_health(scene.view, scene.now).problems]
+    """Return the alarms to list, starting with any discarded writes."""
+    losses = discard_findings(scene.view, scene.now)
+    problems = assess_health(scene.view, scene.now).problems
+    return [*losses, *(each for each in problems if each not in losses)]
 
 
 def _advice(scene: Scene) -> list[str]:
@@ -109,9 +105,8 @@ def paint_diagnosis_sheet(frame: Frame, scene: Scene) -> None:
     steps = advice_steps(view, scene.now) if is_inspected(view) else []
     advice = [step.text for step in steps if not step.repeats_notice]
     rows = [*_problem_rows(scene, problems, width), *_advice_rows(advice, width)]
-    listed = (*view.adapter_findings, *discard_findings(view, scene.now))
     for finding in assess_health(view, scene.now).findings:
-        if finding.alarm or finding in listed:
+        if finding.alarm or finding in view.adapter_findings:
             continue
         notice = finding
         if not finding.summary:  # The detail of such a notice continues its sentence.

@@ -22,7 +22,7 @@ from tui.view.model import ClusterView
 
 
 def discard_findings(view: ClusterView, now: int) -> list[Finding]:
-    """Return the notices about discarded writes that a master had acknowledged."""
+    """Return the alarms about discarded writes that a master had acknowledged."""
     entries = assess_health(view, now).entries
     losses = (entry.finding for entry in entries if entry.rule.state == "DATA LOSS")
     return [finding for finding in losses if finding.code == "writes-discarded"]

@@ -15,6 +15,7 @@ from cluster.values.evidence import Evidence, Replica
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
+from cluster.values.request_failures import FailureKind
 from tui.status.health.statements import drop_none, info_finding
 from tui.status.state.agreement import MemberViews, is_node_monitored
 from tui.status.state.assessment import JOIN_US, Assessment
@@ -39,6 +40,11 @@ NAMES_MAX: Final = 2
 """The most single points of failure that the first sentence names."""
 _NEW_CONNECTIONS: Final = "new connections"
 """The subject of the skipped check for nodes that report only over an older connection."""
+_LASTING_FAILURES: Final[tuple[FailureKind, ...]] = (
+    "token-rejected", "token-scope", "wrong-name", "wrong-ip", "untrusted", "wrong-purpose",
+    "weak-key", "no-ca-file", "no-tls", "requires-tls", "gossip-port", "old-version", "unlisted",
+)  # fmt: skip
+"""The causes of failed requests that only another configuration can remove."""
 
 
 def conclusions(
@@ -91,7 +97,8 @@ def _failed_request_checks(assessment: Assessment, unread: Sequence[NodeId]) -> 
     checks: list[SkippedCheck] = []
     for cause, names in nodes_by_cause(failures).items():
         subject = _NEW_CONNECTIONS if observers.issuperset(names) else "health"
-        checks.append(SkippedCheck(subject, cause, tuple(names)))
+        is_lasting = all(failures[name].kind in _LASTING_FAILURES for name in names)
+        checks.append(SkippedCheck(subject, cause, tuple(names), is_lasting))
     return checks
 
 
@@ -135,7 +142,7 @@ def unverified_checks(
     checks = list(view.observed.skipped_checks)
     explained = {name for check in checks for name in check.nodes}
     if names := tuple(name for name in unpolled if name not in explained):
-        checks.append(SkippedCheck("health", _reason_without_report(view, names), names))
+        checks.append(_check_without_report(view, names))
     for notice in view.adapter_findings:
         if notice.code != OUT_OF_REACH or explained.intersection(notice.nodes):
             continue
@@ -143,7 +150,9 @@ def unverified_checks(
             continue
         if notice.subcode == "large-cluster" and evidence.probed:
             continue
-        checks.append(SkippedCheck("the whole cluster", uncapitalize(notice.impact, view.nodes)))
+        reason = uncapitalize(notice.impact, view.nodes)
+        is_sampled = notice.subcode == "large-cluster"
+        checks.append(SkippedCheck("the whole cluster", reason, is_lasting=is_sampled))
     if (sample := view.sample) is not None and sample.agreeing < sample.nodes:
         reason = f"only {sample.agreeing:,} of {sample.nodes:,} nodes agree on membership"
         checks.append(SkippedCheck("the nodes outside the sample", reason))
@@ -152,7 +161,7 @@ def unverified_checks(
     return tuple(checks)
 
 
-def _reason_without_report(view: ClusterView, names: tuple[NodeId, ...]) -> str:
+def _check_without_report(view: ClusterView, names: tuple[NodeId, ...]) -> SkippedCheck:
     errors: set[str] = set()
     has_reported = False
     for name in names:
@@ -160,10 +169,13 @@ def _reason_without_report(view: ClusterView, names: tuple[NodeId, ...]) -> str:
         errors.add(node.poll_error)
         has_reported |= node.reported_at > 0
     if len(errors) == 1 and errors != {""}:
-        return errors.pop()
-    if errors == {""} and not has_reported and traits_of(view.nodes).needs_addresses:
-        return f"{singular_or_plural(names, 'its address was', 'their addresses were')} not given"
-    return "no report was received"
+        return SkippedCheck("health", errors.pop(), names)
+    was_never_polled = errors == {""} and not has_reported
+    if was_never_polled and traits_of(view.nodes).needs_addresses:
+        reason = f"{singular_or_plural(names, 'its address was', 'their addresses were')} not given"
+        return SkippedCheck("health", reason, names, is_lasting=True)
+    is_sampled = any(notice.subcode == "large-cluster" for notice in view.adapter_findings)
+    return SkippedCheck("health", "no report was received", names, was_never_polled and is_sampled)
 
 
 def shortfall_text(shortfall: UnmetRequirement) -> str:

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.store.ring import partition_of
-from cluster.values.evidence import Evidence, Replica, ReplicaCondition, Requirement
+from cluster.values.evidence import Caveat, Evidence, Replica, ReplicaCondition, Requirement
 from cluster.values.findings import Finding
 from cluster.values.members import NOBODY, NodeId, natural_sort_key
 from cluster.values.observed import RingLayout, RingTerms
@@ -171,7 +171,19 @@ def health_evidence(view: ClusterView, now: int) -> Evidence:
     )
     locations = view.observed.evidence.locations if view.observed.evidence else ()
     names = tuple(node.name for node in members)
-    return with_terminations(view, Evidence(names, requirements, locations=locations))
+    caveats = tuple(_stop_risks(assessment))
+    evidence = Evidence(names, requirements, caveats=caveats, locations=locations)
+    return with_terminations(view, evidence)
+
+
+def _stop_risks(assessment: Assessment) -> Iterator[Caveat]:
+    """Yield the ways in which a stop can lose data, although other nodes can take over."""
+    if assessment.architecture == "failover" and assessment.masters:
+        text = (
+            "A `failover` master acknowledges a write before its followers have it, so the next "
+            "master can lack the last writes. Stop the clients that write before you stop the master"
+        )
+        yield Caveat("stop-risk", text, tuple(assessment.masters))
 
 
 def _storage_requirements(

@@ -186,8 +186,9 @@ class ApplicationMonitor:
     def _skipped_checks(self) -> tuple[SkippedCheck, ...]:
         return merge_skipped_checks(
             {
-                name: dict(
-                    (*find_unsupported_checks(node.member.responses), *node.reader.skipped_checks())
+                name: (
+                    *find_unsupported_checks(node.member.responses),
+                    *node.reader.skipped_checks(),
                 )
                 for name, node in self._nodes.items()
                 if not node.reader.is_stopping

@@ -16,7 +16,7 @@ from msgspec import Struct
 from cluster.runtime import clock as wall_clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import NodeId
-from cluster.values.observed import PeerTraffic
+from cluster.values.observed import PeerTraffic, SkippedCheck
 from masterless_addons.systems.erlang.dist.handshake import ErlangError
 from masterless_addons.systems.erlang.dist.terms import Atom, Pid
 from masterless_addons.systems.erlang.elixir import horde
@@ -40,7 +40,7 @@ from masterless_addons.systems.erlang.elixir.syntax import format_pid
 from masterless_addons.systems.erlang.elixir.traffic import read_traffic
 from masterless_addons.systems.erlang.readers.libraries import PresenceTracker
 from masterless_addons.systems.erlang.readers.processes import CALL_S
-from masterless_addons.systems.erlang.replies import SubjectAndReason, as_atoms
+from masterless_addons.systems.erlang.replies import as_atoms
 from masterless_addons.systems.erlang.rpc.calls import PUBSUB_SCOPE, whereis
 from tui.view.format import counted
 
@@ -144,29 +144,31 @@ class ApplicationReader:
             if (job := self._jobs.get(_horde_read_job_name(horde_state)))
         )
 
-    def skipped_checks(self) -> Iterator[SubjectAndReason]:
-        """Yield a `(subject, reason)` pair for each health check that was skipped because its data
-        is unavailable.
-        """
+    def skipped_checks(self) -> Iterator[SkippedCheck]:
+        """Yield each health check that was skipped because its data is unavailable."""
         for topic, job in self._jobs.items():
             is_overdue = not job.completed and self._clock() - job.started_at > OVERDUE_S
             if (job.failure or is_overdue) and topic != TRAFFIC_TOPIC:
-                yield topic, job.failure or NO_RESPONSE
+                yield SkippedCheck(topic, job.failure or NO_RESPONSE)
         for registry, names in self.names.items():
             if names.skipped:
-                yield f"{registry} for duplicate names", names.skipped
+                subject, is_large = f"{registry} for duplicate names", names.total > NAMES_MAX
+                yield SkippedCheck(subject, names.skipped, is_lasting=is_large)
         for ring, reason in self.rings.skipped.items():
-            yield f"the libring ring {ring}", reason
+            yield SkippedCheck(f"the libring ring {ring}", reason)
         # A broker's large state machines are its Raft replicas, whose progress is checked instead.
         if "rabbit_sup" not in self.registered:
             for machine, reason in self.servers.machines.skipped.items():
-                yield f"the state machine {format_pid(machine)} for postponed calls", reason
+                subject = f"the state machine {format_pid(machine)} for postponed calls"
+                yield SkippedCheck(subject, reason)
         for server in self.servers.blocked:
             if server.may_block_by_design and server.blocked_s >= CALL_S:
                 calls = f"{counted(server.postponed, 'call')} for over {CALL_S:.0f} s"
-                yield f"`{server.label}`", f"it has postponed {calls}, which can be deliberate"
+                reason = f"it has postponed {calls}, which can be deliberate"
+                yield SkippedCheck(f"`{server.label}`", reason)
         if len(horde.possible_horde_names(self.registered)) > horde.INSTANCES_MAX:
-            yield "every Horde process", f"the node has over {horde.INSTANCES_MAX} of them"
+            reason = f"the node has over {horde.INSTANCES_MAX} of them"
+            yield SkippedCheck("every Horde process", reason, is_lasting=True)
 
     def start_reads(
         self, peers: frozenset[NodeId], process_count: int, *, urgent: bool

@@ -353,27 +353,27 @@ def _find_full_tenants(cluster: BrokerCluster) -> Iterator[Finding]:
         )
         for (kind, limit), names in group_pairs(((t.kind, t.limit), t.name) for t in full).items():
             subject = _describe_tenants(kind, names)
-            if not is_outage:
+            if not is_outage and not is_local:
                 yield Finding(
                     "quota-used",
                     f"The quota of {counted(limit, 'connection')} is fully used for {subject}",
-                    "no client can connect from another host" if is_local else "",
                     alarm=False,
                     next_step=f"to admit more clients, raise max-connections with set_{kind}_limits",
-                    subcode="rabbitmq-localhost-only" if is_local else "rabbitmq-tenant-full",
+                    subcode="rabbitmq-tenant-full",
                 )
                 continue
             leak = f"look for a client that leaks connections with {listing}; otherwise"
             condition = leak if limit else "unless that is intended,"
+            origin = "" if is_outage else " from another host"
             yield Finding(
                 "queries-refused",
                 f"RabbitMQ accepts no new clients for {subject}",
                 f"the {kind} has reached its limit of {counted(limit, 'connection')}, "
-                "and no other client can connect",
+                f"and no other client can connect{origin}",
                 next_step=f"{condition} raise max-connections with set_{kind}_limits",
                 short_cause="the connection limit is reached",
                 short_step=f"{'close idle connections, or ' if limit else ''}raise max-connections",
-                subcode="rabbitmq-tenant-limit",
+                subcode="rabbitmq-tenant-limit" if is_outage else "rabbitmq-localhost-only",
             )
 
 

@@ -12,6 +12,7 @@ from typing import Final, TypeVar
 
 from cluster.runtime import clock
 from cluster.values.members import NodeId
+from cluster.values.observed import SkippedCheck
 from masterless_addons.systems.erlang.dist.terms import Atom, Pid, Term
 from masterless_addons.systems.erlang.rabbitmq import match_specs
 from masterless_addons.systems.erlang.rabbitmq.connection_limits import read_full_listeners
@@ -105,10 +106,10 @@ _SERVICE_CALLS: Final = (
 
 async def read_broker_and_errors(
     node: NodeId, send_calls: CallSender
-) -> tuple[Broker | None, dict[str, str]]:
+) -> tuple[Broker | None, dict[str, SkippedCheck]]:
     """Read the state of the RabbitMQ broker on a node.
 
-    Return the state and a dictionary with the reason for each skipped check. The state is None if
+    Return the state and each skipped check by its subject. The state is None if
     the node has no broker.
     """
     version, supervisor = await send_calls([_VERSION, whereis(Atom("rabbit_sup"))])
@@ -124,13 +125,19 @@ class _BrokerReader:
     def __init__(self, node: NodeId, send_calls: CallSender) -> None:
         self._node, self._call = node, send_calls
         self._series: tuple[int, ...] = ()
-        self.skipped: dict[str, str] = {}
+        self.skipped: dict[str, SkippedCheck] = {}
 
     def _mark_skipped_unless(
-        self, check_name: str, is_understood: object, reason: str = _UNKNOWN
+        self,
+        check_name: str,
+        is_understood: object,
+        reason: str = _UNKNOWN,
+        *,
+        is_lasting: bool = False,
     ) -> None:
         if not is_understood:
-            self.skipped.setdefault(check_name, reason)
+            check = SkippedCheck(check_name, reason, is_lasting=is_lasting)
+            self.skipped.setdefault(check_name, check)
 
     def _parse_rows(
         self, check_name: str, rows: object, parse: Callable[[Term], _Row | None]
@@ -224,7 +231,10 @@ class _BrokerReader:
         series = self._series = parse_major_minor(version)
         known = "masterless knows {}.{} to {}.x".format(*RELEASES.oldest, RELEASES.newest[0])
         self._mark_skipped_unless(
-            f"RabbitMQ {version or 'of an unknown version'}", RELEASES.supports(version), known
+            f"RabbitMQ {version or 'of an unknown version'}",
+            RELEASES.supports(version),
+            known,
+            is_lasting=True,
         )
         if not series:
             return None
@@ -259,7 +269,9 @@ class _BrokerReader:
         for response in await self._call([RemoteCall("ets", "select", s) for s in selections]):
             rows = parse_ets_select_rows(response)
             limit = f"only the first {match_specs.QUEUES_MAX:,} are read"
-            self._mark_skipped_unless(_QUEUES, len(rows or ()) <= match_specs.QUEUES_MAX, limit)
+            self._mark_skipped_unless(
+                _QUEUES, len(rows or ()) <= match_specs.QUEUES_MAX, limit, is_lasting=True
+            )
             for queue in self._parse_rows(_QUEUES, rows, parse_queue):
                 queues[queue.virtual_host, queue.name] = queue
         if any(queue.kind == "stream" for queue in queues.values()):
@@ -282,7 +294,9 @@ class _BrokerReader:
         (response,) = await self._call([RemoteCall("ets", "select", match_specs.RAFT_PROCESSES)])
         rows = parse_ets_select_rows(response)
         limit = f"only the first {match_specs.REPLICAS_MAX:,} are read"
-        self._mark_skipped_unless(_REPLICAS, len(rows or ()) < match_specs.REPLICAS_MAX, limit)
+        self._mark_skipped_unless(
+            _REPLICAS, len(rows or ()) < match_specs.REPLICAS_MAX, limit, is_lasting=True
+        )
         processes = dict(self._parse_rows(_REPLICAS, rows, parse_raft_name_and_state))
         absent = None if _REPLICAS in self.skipped else "stopped"
         return {name: why for name in raft_names if (why := processes.get(name, absent))}

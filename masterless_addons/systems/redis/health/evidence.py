@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from math import inf
 
 from cluster.values.evidence import Caveat, Evidence, Location, Replica, Requirement
@@ -95,7 +96,20 @@ def _caveats(
             "returns without its keys, and its replicas then delete theirs"
         )
         yield Caveat("no-persistence", text, names)
-    if names := tuple(poll.names_of(without_log - volatile)):
+    unknown = {id_ for id_ in without_log - volatile if SAVE_POINTS not in poll.info_of(id_)}
+    if names := tuple(poll.names_of(unknown)):
+        text = (
+            f"Persistence might be disabled on {joined(names)}, because the setting `save` can't be "
+            "read. Run CLUSTER FAILOVER on a replica first"
+        )
+        yield Caveat("stop-risk", text, names)
+    if names := tuple(poll.names_of(filter(partial(_exits_without_waiting, poll), masters))):
+        text = (
+            "Before version 7, a master doesn't wait for its replicas when it stops, so the last "
+            "writes can be lost. Run CLUSTER FAILOVER on a replica first"
+        )
+        yield Caveat("stop-risk", text, names)
+    if names := tuple(poll.names_of(without_log - volatile - unknown)):
         text = (
             "Without an append-only file, a master is assumed to save a snapshot when it stops, or "
             "not to restart before a failover"
@@ -111,6 +125,12 @@ def _caveats(
         yield Caveat(
             "assumption", "Copies with matching offsets and key counts are assumed to be equal"
         )
+
+
+def _exits_without_waiting(poll: PollResult, master_id: str) -> bool:
+    """Return whether a master's version lacks `shutdown-timeout`, with which its replicas catch up."""
+    major = int_or_zero(poll.info_of(master_id).get("redis_version", "").partition(".")[0])
+    return 0 < major < 7
 
 
 def _shard_requirements(
@@ -196,5 +216,8 @@ def skipped_failover_checks(poll: PollResult) -> Iterator[SkippedCheck]:
         if int_or_zero(answer.info.get(_GOOD_REPLICAS, "")) > 1 and MIN_REPLICAS not in answer.info
     ]:
         yield SkippedCheck(
-            MIN_REPLICAS, "CONFIG GET is not permitted", tuple(poll.names_of(unread))
+            MIN_REPLICAS,
+            "CONFIG GET is not permitted",
+            tuple(poll.names_of(unread)),
+            is_lasting=True,
         )

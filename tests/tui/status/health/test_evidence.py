@@ -39,6 +39,7 @@ ENGINE = EngineInfo(
 )
 HUNG = Finding("member-away", "c3 hangs", nodes=(C,), next_step="resume c3", subcode="hung")
 SKIPPED = (SkippedCheck("the alarms", "permission denied"),)
+SAMPLED = Finding("out-of-reach", "Only 2 lists are compared", alarm=False, subcode="large-cluster")
 
 
 def poll(*requirements: Requirement, read=NAMES, rings=None, **changes: Any) -> Poll:
@@ -97,7 +98,9 @@ def run(monkeypatch, capsys):
 )
 def test_a_gap_in_the_evidence_is_unverified(run, changes: dict[str, Any]) -> None:
     code, report = run(poll(**changes))
-    assert (code, report["verified"], len(report["unverified"])) == (0, False, 1)
+    assert (code, report["verified"], len(report["unverified"])) == (4, False, 1)
+    assert not report["fine"]
+    assert run(poll(**changes), "--wait", "0.01")[0] == 4
     assert report["notices"][0]["word"] == "check-skipped"
     assert run(poll(**changes), "--strict")[0] == 1
     code, report = run(poll(**changes), "--without", A)
@@ -119,12 +122,44 @@ def test_first_line(run, result: Poll, line: str) -> None:
     assert run(result)[1]["verdict"] == line
 
 
-@pytest.mark.parametrize(("subcode", "strict_code"), [("tenant-full", 0), ("localhost-only", 1)])
-def test_a_notice_fails_strict_only_if_its_rule_says_so(run, subcode, strict_code) -> None:
-    notice = Finding("quota-used", "The quota is used", alarm=False, subcode=f"rabbitmq-{subcode}")
-    code, report = run(poll(findings=(notice,)))
-    assert (code, report["verified"]) == (0, True)
-    assert run(poll(findings=(notice,)), "--strict")[0] == strict_code
+def test_a_found_problem_takes_precedence_over_missing_evidence(run) -> None:
+    result = poll(findings=(HUNG,), skipped_checks=SKIPPED)
+    assert [run(result)[0], run(result, "--wait", "0.01")[0]] == [1, 1]
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"skipped_checks": (replace(SKIPPED[0], is_lasting=True),)},
+        {"findings": (SAMPLED,)},
+        {"findings": (SAMPLED,), "read": (A, B)},
+    ],
+    ids=["denied", "sampled", "unread"],
+)
+@pytest.mark.parametrize(("options", "expected"), [((), 4), (("--strict",), 1)])
+def test_wait_ends_at_once_if_a_gap_is_lasting(run, monkeypatch, changes, options, expected):
+    pauses = iter([None])  # A second pause would raise StopIteration.
+    monkeypatch.setattr(inspection, "wait_a_second", lambda: next(pauses))
+    code, report = run(poll(**changes), "--wait", "600", *options)
+    assert (code, report["fine"], report["waiting_for"]) == (expected, False, "")
+
+
+def test_wait_outlasts_a_passing_gap(run, monkeypatch) -> None:
+    polls = iter([poll(skipped_checks=SKIPPED)] * 3 + [poll()] * 2)
+
+    def view_of_next_poll(_address: str) -> tuple[ClusterView, int]:
+        result = next(polls)
+        return fold(ClusterView(), PollDiffer(1).diff(result)), result.at
+
+    monkeypatch.setattr(inspection, "cluster_view", view_of_next_poll)
+    assert (run(poll(), "--wait", "600")[0], next(polls, None)) == (0, None)
+
+
+@pytest.mark.parametrize("changes", [{}, {"findings": (SAMPLED,)}], ids=["verified", "sampled"])
+def test_an_unfinished_wait_is_not_fine(run, changes) -> None:
+    code, report = run(poll(MOVE, **changes), "--wait", "0.01")
+    assert (code, report["fine"]) == (1, False)
+    assert MOVE.subject in report["waiting_for"]
 
 
 def test_an_unmet_requirement_is_an_alarm(run) -> None:
@@ -210,22 +245,22 @@ def with_replica(replica: Replica, **changes: Any) -> Poll:
 
 
 @pytest.mark.parametrize(
-    ("replica", "alarms", "without_b", "without_c", "is_awaited"),
+    ("replica", "alarms", "without_b", "without_c", "after_wait"),
     [
-        (Replica(C, "follower", "current"), [], "safe", "safe", False),
-        (Replica(C, "follower", "behind"), ["replica-behind"], "fails", "safe", True),
-        (Replica(C, "follower", "behind", is_recovering=True), [], "fails", "safe", True),
-        (Replica(C, "follower", "diverged"), ["replica-diverged"], "fails", "unknown", True),
-        (Replica(C, "follower", "unknown"), [], "unknown", "unknown", False),
-        (Replica(C, "follower", "unknown", is_suspect=True), [], "unknown", "unknown", True),
+        (Replica(C, "follower", "current"), [], "safe", "safe", 0),
+        (Replica(C, "follower", "behind"), ["replica-behind"], "fails", "safe", 1),
+        (Replica(C, "follower", "behind", is_recovering=True), [], "fails", "safe", 1),
+        (Replica(C, "follower", "diverged"), ["replica-diverged"], "fails", "unknown", 1),
+        (Replica(C, "follower", "unknown"), [], "unknown", "unknown", 4),
+        (Replica(C, "follower", "unknown", is_suspect=True), [], "unknown", "unknown", 1),
     ],
 )
-def test_only_a_current_replica_counts(run, replica, alarms, without_b, without_c, is_awaited):
+def test_only_a_current_replica_counts(run, replica, alarms, without_b, without_c, after_wait):
     result = with_replica(replica)
     assert [each["subcode"] for each in run(result)[1]["reasons"]] == alarms
     assert run(result, "--without", B)[1]["without"]["outcome"] == without_b
     assert run(result, "--without", C)[1]["without"]["outcome"] == without_c
-    assert run(result, "--wait", "0.01")[0] == is_awaited
+    assert run(result, "--wait", "0.01")[0] == after_wait
     tone = brief_verdict(fold(ClusterView(), PollDiffer(1).diff(result)), result.at, 80).tone
     assert (tone == "good") == (replica.state == "current")
 
@@ -242,14 +277,17 @@ def test_stopping_the_node_that_blocks_writes_is_safe(run) -> None:
     assert [run(result, "--without", name)[0] for name in (B, C)] == [1, 0]
 
 
-def test_warnings_leave_the_exit_status_unchanged(run) -> None:
-    caveats = Caveat("assumption", "Equal"), Caveat("no-persistence", "Volatile", (C,))
+@pytest.mark.parametrize("kind", ["no-persistence", "stop-risk"])
+def test_a_stop_that_can_lose_data_is_not_safe(run, kind) -> None:
+    caveats = Caveat("assumption", "Equal"), Caveat(kind, "Volatile", (C,))
     result = poll(evidence=Evidence(NAMES, (QUORUM,), caveats=caveats))
     code, report = run(result, "--strict")
     assert (code, report["assumptions"]) == (0, ["Equal"])
-    for name, expected in ((B, ["Equal"]), (C, ["Equal", "Volatile"])):
-        code, report = run(result, "--strict", "--without", name)
-        assert (code, report["without"]["warnings"]) == (0, expected)
+    for name, expected in ((B, (0, "safe", [])), (C, (1, "fails", ["Volatile"]))):
+        code, report = run(result, "--without", name)
+        prediction = report["without"]
+        assert (code, prediction["outcome"], prediction["data_risks"]) == expected
+        assert prediction["warnings"] == ["Equal"]
 
 
 @pytest.mark.parametrize(

@@ -89,10 +89,11 @@ EXPECTED: dict[str, tuple[Tone, list[str], list[str]]] = {
     "false-alarm": ("good",
         ["nodes-serve/tolerant(5)", "false-alarm/refuted(2.1 n4)", "replicas-available(3)"], []),
     "just-cut-off": ("bad",
-        ["several-failed/cut-off(0.10 n1 n2 n3 n4 n5)", "replicas-reduced/divided(60 64)"], []),
+        ["several-failed/cut-off(0.10 n1 n2 n3 n4 n5)", "replicas-reduced/divided(60 64)"],
+        ["critical split/minority n1 n2"]),
     "cut-off": ("bad",
         ["several-failed/cut-off(1.0 n1 n2 n3 n4 n5)", "replicas-reduced/divided(60 64)"],
-        ["critical views-differ/members-differ n1 n2 n3 n4 n5"]),
+        ["critical split/minority n1 n2", "critical views-differ/members-differ n1 n2 n3 n4 n5"]),
     "split": ("bad",
         ["split-sides(5.0 n1 n2 n3 n4 n5)", "split-service/all-write()",
          "split-service/partial-reads(4 n1 n2)", "no-arbiter()"],
@@ -224,10 +225,11 @@ EXPECTED: dict[str, tuple[Tone, list[str], list[str]]] = {
         ["critical no-master/not-followed n1 n3", "critical split/minority n1 n2"]),
     "writes-discarded": ("bad",
         ["writes-discarded/acknowledged(212 n1 n3)", "node-returning/merging()",
-         "replica-layout/failover(5)"], []),
+         "replica-layout/failover(5)"], ["critical writes-discarded/acknowledged n3 n1"]),
     "master-stepped-down": ("bad",
         ["master-missing/electing(0.20 n1)", "several-failed/cut-off(1.0 n1 n2 n3 n4 n5)"],
-        ["critical no-master/not-followed", "critical views-differ/members-differ n1 n2 n3 n4 n5"]),
+        ["critical no-master/not-followed", "critical split/minority n1 n2",
+         "critical views-differ/members-differ n1 n2 n3 n4 n5"]),
     "minority-without-master": ("bad",
         ["split-service/no-majority(3 n1 n2)", "master-leads(2 n3 n4 n5)",
          "split-sides(6.0 n1 n2 n3 n4 n5)"],
@@ -320,8 +322,13 @@ def test_every_output_derives_from_the_findings(name: str) -> None:
     assert [each.word for each in (*report.reasons, *report.notices)] == [
         each.code for each in listed
     ]
-    assert report.fine == (not any(each.alarm for each in listed))
+    assert report.fine == (report.verified and not any(each.alarm for each in listed))
     assert report.fine or line.tone != "good"
+    badge = assess_health(view, now).state
+    if report.fine:
+        assert badge in ("HEALTHY", "RECOVERING", "STARTING", "DEGRADED")
+    else:
+        assert badge != "HEALTHY"
     first = line.spans[0].finding
     is_cause = entry_of(first).rule.part == "cause" or first.code == "still-gone"
     assert first == assess_health(view, now).entries[0].finding or is_cause

@@ -69,11 +69,14 @@ def test_prediction_matches_a_kill(architecture: ArchitectureName, seed: int) ->
     cluster = start(draw.randint(2 + (architecture == "primary"), 5), seed, architecture)
     victims = draw.sample(cluster.nodes, draw.randint(1, min(3, len(cluster.nodes) - 1)))
     status = cluster.status()
-    outcome = status.without(*victims).outcome
+    prediction = status.without(*victims)
     assert status.verified
     if len(victims) == 1:
-        assert (victims[0] in status.single_points_of_failure) == (outcome == "fails")
-    assert outcome == ("safe" if requests_succeed_without(cluster, victims) else "fails")
+        assert (victims[0] in status.single_points_of_failure) == bool(prediction.failures)
+    is_served = requests_succeed_without(cluster, victims)
+    assert is_served == (not prediction.failures)
+    can_lose_writes = architecture == "failover" and "n1" in victims
+    assert prediction.outcome == ("safe" if is_served and not can_lose_writes else "fails")
 
 
 @pytest.mark.slow

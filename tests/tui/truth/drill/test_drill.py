@@ -162,7 +162,7 @@ def test_a_present_failure_precedes_an_earlier_discard() -> None:
     for view in (cluster.view_from(ALL), cluster.view_from(ALL, is_dashboard=True)):
         first, second, *_ = brief_verdict(view, cluster.now, 100).spans
         assert (first.finding.nodes, second.finding.code) == (("n3",), "client-effect")
-        assert "writes-discarded" in {each.word for each in build_status(view, cluster.now).notices}
+        assert "writes-discarded" in {each.word for each in build_status(view, cluster.now).reasons}
         assert assess_health(view, cluster.now).state == "DEGRADED"
 
 

@@ -23,7 +23,6 @@ from tui.status.state.masters import (
     leading_since,
 )
 from tui.status.state.node_states import node_state
-from tui.status.state.system import is_inspected
 from tui.status.text.commands import accept_loss_command
 from tui.view.format import counted, duration, joined, with_verb
 from tui.view.model import ClusterView
@@ -276,23 +275,20 @@ def _has_just_discarded(assessment: Assessment) -> bool:
 
 
 def check_earlier_discards(assessment: Assessment) -> Iterator[Finding]:
-    """Report the discarded writes that nodes have recorded. A demo that has shown the loss moves on,
-    but an inspected cluster reports it for as long as `status` does.
-    """
-    view = assessment.view
+    """Report the discarded writes that nodes have recorded, until an operator accepts the loss."""
     nodes = [node for node in assessment.live_nodes if node.discarded_writes]
     if not nodes or _has_just_discarded(assessment):
-        return
-    if view.court.discards and not is_inspected(view):
         return
     names = sorted_nodes(node.name for node in nodes)
     count = max(node.discarded_writes for node in nodes)  # Several nodes can have had each key.
     short = f"{joined(names)} discarded writes to at least {counted(count, 'key')}"
-    yield info_finding(
+    impact = f"{short} in order to follow a master with other data"
+    step = f"and will report that until you run {accept_loss_command(assessment)}"
+    yield Finding(
         "writes-discarded",
-        f"{short} in order to follow a master with other data",
-        short,
-        subcode="earlier",
+        impact,
         nodes=names,
-        detail=f"and will report that until you run {accept_loss_command(assessment)}",
+        short=short,
+        subcode="earlier",
+        summary=f"{impact}, {step}",
     )

@@ -76,8 +76,10 @@ def check_replica_states(assessment: Assessment) -> Iterator[Finding]:
 
 
 def check_caveats(assessment: Assessment) -> Iterator[Finding]:
-    """Report the warnings about this cluster. An assumption is true of any cluster of its system."""
+    """Report the warnings about this cluster. An assumption is true of any cluster of its system,
+    and only `--without` reports a stop risk.
+    """
     evidence = assessment.view.observed.evidence or Evidence(())
     for caveat in evidence.caveats:
-        if caveat.kind != "assumption":
+        if caveat.kind not in ("assumption", "stop-risk"):
             yield info_finding("caveat", caveat.text, subcode=caveat.kind, nodes=caveat.nodes)

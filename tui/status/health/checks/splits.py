@@ -42,7 +42,9 @@ _SHORT_SPLIT_MAX: Final = 60
 
 
 def check_split(assessment: Assessment) -> Iterator[Finding]:
-    """Report the sides of a split. The alarm is raised once the sides consider each other dead."""
+    """Report the sides of a split. The alarm is raised once the sides consider each other dead, or
+    at once if an injected fault proves the split.
+    """
     view, now, membership = assessment.view, assessment.now, assessment.membership
     if mismatch := find_secret_mismatch(view, membership, now):
         yield mismatch.alarm
@@ -57,6 +59,8 @@ def check_split(assessment: Assessment) -> Iterator[Finding]:
         return
     groups = tuple(side.nodes for side in assessment.sides)
     if not _is_detected(membership):
+        if membership.split.is_injected:
+            yield _split_alarm(groups)
         yield _undetected_split_finding(view, now, groups)
         has_quorum = any(side.service != "no-quorum" for side in assessment.sides)
         if assessment.architecture == "majority" and not has_quorum:

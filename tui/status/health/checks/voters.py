@@ -17,7 +17,6 @@ from tui.status.health.statements import (
     SHORT_NAMES_MAX,
     build_alarm,
     drop_none,
-    info_finding,
     sorted_nodes,
 )
 from tui.status.state.agreement import MemberViews
@@ -101,19 +100,14 @@ def check_voters(assessment: Assessment) -> list[Finding]:
 
 
 def check_departed_voters(assessment: Assessment) -> Iterator[Finding]:
-    """Report the founders that have left. That raises no alarm, because a founder of version
-    0.15 also leaves during a rolling upgrade.
-    """
+    """Report the founders that have left, because each counts as a failed voter."""
     electorate = _classify_voters(assessment.view, assessment.membership)
     if electorate is None or not electorate.departed or not assessment.masters:
         return
     names = electorate.departed
-    yield info_finding(
-        "founder-left",
-        f"{_founders_with_verb(names, 'has', 'have')} left",
-        nodes=names,
-        detail=f"so only {electorate.voter_count} of {len(electorate.founders)} founders can vote",
-    )
+    short = f"{_founders_with_verb(names, 'has', 'have')} left"
+    voters = f"{electorate.voter_count} of {len(electorate.founders)} founders"
+    yield Finding("founder-left", f"{short}, so only {voters} can vote", nodes=names, short=short)
 
 
 def check_corrupt_records(assessment: Assessment) -> Iterator[Finding]:

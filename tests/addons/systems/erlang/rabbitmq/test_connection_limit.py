@@ -113,12 +113,12 @@ async def test_limits_of_a_vhost_and_a_user_count_the_clients_of_all_brokers(
 @pytest.mark.parametrize(
     "is_release_4", [pytest.param(False, marks=DEBIAN), pytest.param(True, marks=CONDA)]
 )
-async def test_full_quota_fails_strict_until_the_localhost_user_connects(tmp_path, is_release_4):
-    async def expect(subcode, strict_status):
-        arguments = ("status", brokers.address(MQ1), "--strict", "--json")
-        report = json.loads(await asyncio.to_thread(masterless, *arguments, status=strict_status))
-        assert (report["fine"], report["verified"]) == (True, True)
-        assert subcode in [notice["subcode"] for notice in report["notices"]]
+async def test_full_quota_is_an_alarm_until_the_localhost_user_connects(tmp_path, is_release_4):
+    async def expect(subcode, exit_status):
+        arguments = ("status", brokers.address(MQ1), "--json")
+        report = json.loads(await asyncio.to_thread(masterless, *arguments, status=exit_status))
+        assert (report["fine"], report["verified"]) == (exit_status == 0, True)
+        assert subcode in [each["subcode"] for each in (*report["reasons"], *report["notices"])]
 
     brokers, clients = Brokers(tmp_path, is_release_4), []
     try:
@@ -132,9 +132,9 @@ async def test_full_quota_fails_strict_until_the_localhost_user_connects(tmp_pat
             assert await brokers.run_command(f"rabbitmqctl -n {MQ1} {command}") == 0
         may_connect = 'rabbit_access_control:check_user_loopback(<<"guest">>, {192, 0, 2, 1})'
         assert await brokers.evaluate(MQ1, may_connect) == "not_allowed"
-        await expect("rabbitmq-localhost-only", strict_status=1)
+        await expect("rabbitmq-localhost-only", exit_status=1)
         assert await connect(brokers.client_ports[MQ1], clients)
-        await expect("rabbitmq-tenant-full", strict_status=0)
+        await expect("rabbitmq-tenant-full", exit_status=0)
     finally:
         for client in clients:
             client.close()

@@ -105,6 +105,7 @@ async def test_election_needs_both_connections_between_the_replica_and_a_voter(
 ) -> None:
     """`ahead_s` is the time by which the inspector's clock is ahead of the observer's."""
     cluster = Recorded(monkeypatch, "filled")
+    cluster.answers["127.0.0.1:7803"].info["save"] = "3600 1"
     await cluster.look(4)
     leave_pings_unanswered(cluster, silent, [observer])
     server_us = cluster.at - ahead_s * 1_000_000

@@ -18,7 +18,9 @@ EVICTS = {"maxmemory": "1000", "maxmemory_policy": "allkeys-lru", "db0": "keys=9
 
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> Recorded:
-    return Recorded(monkeypatch, "filled")
+    cluster = Recorded(monkeypatch, "filled")
+    cluster.answers[MASTER].info["save"] = "3600 1"
+    return cluster
 
 
 async def diagnose(cluster: Recorded) -> tuple[list[str], str]:
@@ -66,12 +68,29 @@ async def test_one_poll_is_enough_for_a_replica_that_keeps_up(
         master_last_io_seconds_ago="0", instantaneous_input_repl_kbps=kbps
     )
     status = await cluster.look()
-    assert (status.fine, status.verified, not cluster.unsettled) == (True, is_decided, is_decided)
+    assert (status.fine, status.verified, not cluster.unsettled) == (is_decided,) * 3
+    assert not status.reasons
 
 
-async def test_disabled_persistence_is_only_a_warning(cluster: Recorded) -> None:
+@pytest.mark.parametrize(
+    ("info", "outcome"),
+    [
+        ({"aof_enabled": "1", "redis_version": "7.0.15"}, "safe"),
+        ({"aof_enabled": "0", "redis_version": "7.0.15", "save": "3600 1"}, "safe"),
+        ({"aof_enabled": "0", "redis_version": "7.0.15"}, "fails"),
+        ({"aof_enabled": "1", "redis_version": "6.2.14"}, "fails"),
+    ],
+    ids=["log", "snapshots", "unread", "no wait"],
+)
+async def test_stop_is_safe_only_if_the_master_keeps_its_writes(cluster, info, outcome) -> None:
+    cluster.answers[MASTER].info.pop("save", None)
+    cluster.answers[MASTER].info |= info
+    assert await diagnose(cluster) == ([], outcome)
+
+
+async def test_disabled_persistence_makes_a_stop_unsafe(cluster: Recorded) -> None:
     cluster.answers[MASTER].info["save"] = ""
-    assert await diagnose(cluster) == ([], "safe")
+    assert await diagnose(cluster) == ([], "fails")
     notices = (await cluster.look()).notices
     assert [each.nodes for each in notices if each.subcode == "no-persistence"] == [["r7801"]]
 
@@ -140,8 +159,8 @@ async def test_prediction_limits_the_loss_only_with_a_current_replica(cluster, o
     without = predict_outage(cluster.view, cluster.at, [MASTER])
     assert any("last 5 s" in text for text in without.warnings) == is_bounded
     lines = status_text(replace(cluster.observations[-1].status, without=without))
-    assert sum(line.startswith("  Warning: Persistence") for line in lines) == 1
-    assert sum("assum" in line for line in lines) == is_bounded
+    assert sum(line.startswith("  Persistence") for line in lines) == 1
+    assert not any("assum" in line for line in lines), "only a safe stop rests on assumptions"
 
 
 @pytest.mark.parametrize("in_progress", ["0", "1"])
