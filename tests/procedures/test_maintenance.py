@@ -336,11 +336,15 @@ def test_node_returns_after_the_loss_of_its_partitions_was_accepted(nodes: Deplo
     nodes.check()
 
 
-def restore_the_backup(nodes: Deployment) -> None:
+def restore_the_backup(nodes: Deployment, *, is_rolling: bool = False) -> None:
     nodes.stop(*nodes.names)
     for name in nodes.names:
         nodes.restore(name)
     nodes.start(*nodes.names)
+    might_discard = is_rolling and nodes.setup.architecture == "failover"
+    if might_discard and nodes.status("n1", "--wait", "60") == 1:
+        assert any(nodes.snapshot(name)["discarded_writes"] for name in nodes.names)
+        nodes.forget("--accept-loss")
     nodes.wait()
 
 
@@ -354,7 +358,7 @@ def test_restore_a_rolling_backup(nodes: Deployment) -> None:
         nodes.start(name)
         nodes.wait()
         nodes.write()
-    restore_the_backup(nodes)
+    restore_the_backup(nodes, is_rolling=True)
     nodes.expected = dict(sorted(before.items() & nodes.expected.items()))
     nodes.write()
     nodes.check()
