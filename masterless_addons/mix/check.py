@@ -53,15 +53,13 @@ from masterless_addons.mix.timeline import (
     describe_vanished,
 )
 from masterless_addons.mix.watcher import ProcessWatcher
-from tui.cli.errors import EXIT_FAILURE, EXIT_OK
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNVERIFIED
 from tui.cli.output import print_result, say, warn
 from tui.status.health.findings import assess_health
 from tui.status.state.observed import skipped_text
 from tui.status.state.process_ends import ends_since
 from tui.view.format import counted, joined
 
-EXIT_UNVERIFIED: Final = 4
-"""Exit status when the check found no problem, but lacks the evidence to pass."""
 EXIT_STATUSES: Final[dict[Verdict, ExitStatus]] = {
     "passed": EXIT_OK,
     "unverified": EXIT_UNVERIFIED,
