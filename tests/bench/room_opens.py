@@ -19,7 +19,8 @@ from tests.real.stage import stage
 
 
 async def cpu_s_to_open(rooms: int) -> float:
-    async with stage(3, answers_per_s=0) as on:
+    async with stage(3) as on:
+        await on.quiz.stop()
         await settled(on)
         pids = [on.lab.nodes.process(name).pid for name in on.lab.nodes.names()]
         players = Players(on.lab.addresses, on.lab.cluster, seed=1)
