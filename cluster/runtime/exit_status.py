@@ -20,8 +20,8 @@ TEMPORARY_HALTS: Final[frozenset[HaltKind]] = frozenset({"other", "old-version"}
 conflict with the cluster.
 """
 PERMANENT_STORE_ERRORS: Final[frozenset[StoreErrorKind]] = frozenset({
-    "identity-damaged", "other-cluster", "other-format", "other-node", "other-partitions",
-    "store-damaged",
+    "foreign-files", "identity-damaged", "other-cluster", "other-format", "other-node",
+    "other-partitions", "store-damaged",
 })  # fmt: skip
 """The errors that are caused by the content of a data directory.
 

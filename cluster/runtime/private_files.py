@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import os
 import stat
+from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -45,8 +46,9 @@ def tighten_file(path: str | Path) -> None:
         os.close(descriptor)
 
 
-def tighten_directory(path: Path) -> None:
-    """Make the files in a directory private, and the directory itself if this user owns it.
+def tighten_directory(path: Path, file_names: Collection[str]) -> None:
+    """Make the named files in a directory private, including copies such as NAME.old, and the
+    directory itself if this user owns it.
 
     The sticky bit marks a directory that users share, such as /tmp. That directory and the files of
     other users in it stay unchanged, even for root.
@@ -56,8 +58,9 @@ def tighten_directory(path: Path) -> None:
         directory = path.stat()
         is_shared = bool(directory.st_mode & stat.S_ISVTX)
         for file in path.iterdir():
+            is_named = any(f"{file.name}.".startswith(f"{name}.") for name in file_names)
             with suppress(FileNotFoundError):
-                if not is_shared or file.lstat().st_uid == user:
+                if is_named and (not is_shared or file.lstat().st_uid == user):
                     tighten_file(file)
         if directory.st_uid == user and not is_shared and directory.st_mode & _GROUP_AND_OTHERS:
             path.chmod(_private_mode(directory.st_mode))

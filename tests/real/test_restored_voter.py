@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.runtime.storage.copy_stamp import STAMP_FILE
+from cluster.runtime.storage.datadir import STAMP_FILE
 from tests.compat.support import ROOT, Node, wait_until
 
 pytestmark = [pytest.mark.real]

@@ -14,7 +14,7 @@ import pytest
 from cluster.runtime import node_log
 from cluster.runtime.node_log import BoundedLogFile
 from cluster.runtime.storage.copy_stamp import write_stamp
-from cluster.runtime.storage.datadir import mark_directory_stale
+from cluster.runtime.storage.datadir import StoreError, mark_directory_stale
 from cluster.runtime.storage.store import Store
 
 ROOT = Path(__file__).parents[2]
@@ -52,7 +52,8 @@ def test_crash_trace_and_its_copy_are_private(tmp_path: Path) -> None:
     # `CrashTrace` would replace the fault handler of the test process.
     program = """
 import pathlib, sys
-from cluster.runtime.storage.crash_trace import CRASH_TRACE_FILE, CrashTrace
+from cluster.runtime.storage.crash_trace import CrashTrace
+from cluster.runtime.storage.datadir import CRASH_TRACE_FILE
 data = pathlib.Path(sys.argv[1])
 CrashTrace(data).close()
 (data / CRASH_TRACE_FILE).write_text("trace" * 100)
@@ -84,10 +85,35 @@ def test_shared_directory_and_the_files_of_its_other_users_stay_unchanged(
     tmp_path.chmod(0o1777)
     open_and_close(tmp_path)
     assert mode(tmp_path) == 0o1777
-    (tmp_path / "theirs").touch()
+    (tmp_path / "lock.theirs").touch()
     monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
     open_and_close(tmp_path)
-    assert exposed_files(tmp_path) == ["theirs"]
+    assert exposed_files(tmp_path) == ["lock.theirs"]
+
+
+def test_unrelated_files_keep_their_modes(tmp_path: Path) -> None:
+    (tmp_path / "locksmiths.html").touch()
+    open_and_close(tmp_path)
+    assert exposed_files(tmp_path) == ["locksmiths.html"]
+
+
+@pytest.mark.parametrize("name", ["lock", "lock.mdb", "probe", "crash-trace", "stamp.json"])
+def test_unrelated_file_with_the_name_of_a_nodes_file_is_kept(tmp_path: Path, name: str) -> None:
+    (tmp_path / name).write_text("mine")
+    tmp_path.chmod(0o755)
+    with pytest.raises(StoreError) as raised:
+        open_and_close(tmp_path)
+    assert raised.value.kind == "foreign-files"
+    assert {file.name: file.read_text() for file in tmp_path.iterdir()} == {name: "mine"}
+    assert mode(tmp_path) == 0o755
+
+
+def test_directory_whose_data_was_removed_still_opens(tmp_path: Path) -> None:
+    open_and_close(tmp_path)
+    (tmp_path / "data.mdb").unlink()
+    (tmp_path / "node.json").unlink()
+    open_and_close(tmp_path)
+    assert (tmp_path / "data.mdb").exists()
 
 
 def test_only_the_link_to_the_data_file_is_followed(tmp_path: Path) -> None:
@@ -108,12 +134,12 @@ def test_store_opens_although_no_mode_can_be_changed(
     def deny(*_arguments: object, **_keywords: object) -> None:
         raise PermissionError
 
-    (tmp_path / "theirs").touch()
+    (tmp_path / "data.mdb.old").touch()
     tmp_path.chmod(0o777)
     monkeypatch.setattr(os, "fchmod", deny)
     monkeypatch.setattr(os, "chmod", deny)
     open_and_close(tmp_path)
-    assert exposed_files(tmp_path) == ["theirs"]
+    assert exposed_files(tmp_path) == ["data.mdb.old"]
 
 
 def test_log_and_its_rotated_copy_are_private(

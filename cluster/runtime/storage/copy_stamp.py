@@ -22,18 +22,15 @@ from __future__ import annotations
 
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
 
 import msgspec
 from msgspec import Struct
 
 from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
 from cluster.runtime.private_files import FILE_MODE
-from cluster.runtime.storage.datadir import DATA_FILE, replace_file, temporary_path
+from cluster.runtime.storage.datadir import DATA_FILE, STAMP_FILE, replace_file, temporary_path
 from cluster.runtime.system import birth_time_ns
 from cluster.undecodable import UNDECODABLE
-
-STAMP_FILE: Final = "stamp.json"
 
 
 class _Stamp(Struct, frozen=True):

@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Final
 
 from cluster.runtime.private_files import open_private
+from cluster.runtime.storage.datadir import LMDB_LOCK_FILE
 
-LMDB_LOCK_FILE: Final = "lock.mdb"
 LMDB_LOCK_BYTES: Final = 8_192
 
 # FS_IOC_GETFLAGS, FS_IOC_SETFLAGS and FS_NOCOW_FL of Linux on x86-64 and ARM64.

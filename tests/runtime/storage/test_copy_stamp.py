@@ -13,8 +13,7 @@ import pytest
 
 from cluster.effects import PutMeta
 from cluster.runtime.storage import copy_stamp
-from cluster.runtime.storage.copy_stamp import STAMP_FILE
-from cluster.runtime.storage.datadir import DATA_FILE
+from cluster.runtime.storage.datadir import DATA_FILE, STAMP_FILE
 from cluster.runtime.storage.store import Store
 from cluster.runtime.system import birth_time_ns
 

@@ -19,7 +19,8 @@ from cluster.client.errors import ClientError
 from cluster.effects import DiskWrite, PutMeta, PutRecord
 from cluster.runtime import clock
 from cluster.runtime.storage import datadir, health, reserve
-from cluster.runtime.storage.crash_trace import CRASH_TRACE_FILE, has_crashed
+from cluster.runtime.storage.crash_trace import has_crashed
+from cluster.runtime.storage.datadir import CRASH_TRACE_FILE
 from cluster.runtime.storage.store import Store
 from cluster.values.versions import Record, Sibling, Versions
 from masterless import Client
