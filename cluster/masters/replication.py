@@ -182,6 +182,13 @@ def apply_write(
             return make_stamped_record(stamp, newest.value, newest.content_type, now)
 
 
+def _removes_unseen_value(request: WriteRequest, stored: Versions) -> bool:
+    """Return whether a request is an unconditional delete whose client has read another version."""
+    if not isinstance(request, DeleteRequest) or is_conditional(request):
+        return False
+    return has_value(stored) and with_original_version(stored).context != request.context
+
+
 def _deletion_note(stored: Versions) -> Context:
     """Return the note for a typed value that replaces this record, which is empty unless the record
     is a tombstone.
@@ -393,6 +400,10 @@ class MasterWrites:
                 op.earlier_context = _version_of_applied_write(applied[0], stored)
                 op.creates_key = applied[0].serial == 1
                 return with_receipts(stored, applied)
+            if write_id.age_us and _removes_unseen_value(request, stored):
+                return (
+                    UNVERIFIABLE_REPEAT  # The value might be later than an attempt that was lost.
+                )
             since = self._earliest_other_attempt(request, write_id, stored)
             if since is not None and not self._archive.covers_writes_since(key, receipts, since):
                 return UNVERIFIABLE_REPEAT
@@ -421,9 +432,7 @@ class MasterWrites:
         """
         if write_id.age_us:
             return write_id.first_attempt_at(self._out.now)
-        if not isinstance(request, DeleteRequest) or is_conditional(request):
-            return None
-        if not has_value(stored) or with_original_version(stored).context == request.context:
+        if not _removes_unseen_value(request, stored):
             return None
         for receipt in (*self._archive.receipts(request.key), *stored.receipts):
             if request.context == {receipt.actor: receipt.counter}:

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.api.routes_kv import encode_context_header
-from cluster.client.protocol import WRITE_ID_HEADER
+from cluster.client.protocol import REPEAT_HEADER, WRITE_ID_HEADER
 from cluster.client.results import CONTEXT_HEADER
 from cluster.config import DEMO, RECEIPTS_MAX
 from cluster.sim.options import ARCHITECTURES
@@ -84,8 +84,17 @@ def test_repeated_delete_never_removes_a_later_write(architecture, has_context):
             assert client.get("k").text == str(number)
 
 
+@pytest.mark.parametrize("architecture", ARCHITECTURES)
+def test_repeat_of_a_lost_delete_keeps_a_later_write(architecture):
+    client = start(architecture).client()
+    context = client.put("k", "old").context
+    client.put("k", "later", context=context)
+    delete(client, {WRITE_ID_HEADER: "one", CONTEXT_HEADER: context, REPEAT_HEADER: "5"})
+    assert client.get("k").text == "later"
+
+
 def test_master_deletes_the_current_value_for_an_outdated_context():
-    client = start("majority", archived_receipts_max=0).client()
+    client = start("majority").client()
     context = client.put("k", "old").context
     for number in range(RECEIPTS_MAX + 2):
         client.put("k", str(number))
