@@ -86,7 +86,8 @@ def _plan_for_replicas(census: Census) -> Plan:
         sources=tuple(census.nodes),
         gap=_unread_gap(census.unread) if spare_nodes < 0 else None,
         spare_nodes=spare_nodes,
-        complete_needed=max(1, replicas - write_quorum + 1),
+        # A ring with fewer than W replicas has never acknowledged a write, so it proves nothing.
+        complete_needed=replicas - write_quorum + 1 if replicas >= write_quorum else write_quorum,
     )
 
 

@@ -207,6 +207,16 @@ def test_empty_replica_does_not_prove_that_a_key_is_absent() -> None:
     assert (listed, listed.reason) == (["other"], "replicas-incomplete")
 
 
+def test_ring_that_is_smaller_than_a_write_quorum_proves_nothing() -> None:
+    cluster = Simulation(3, seed=1, config=SMALL)
+    for name in cluster.nodes:
+        cluster.kill(name)
+    cluster.wipe("n1")
+    cluster._world.start("n1", ())
+    cluster.run(3)
+    assert cluster.client("n1").keys(partial=True).reason == "replicas-incomplete"
+
+
 def test_second_failover_master_is_reported_and_lists_its_own_keys() -> None:
     cluster = cluster_with_keys("failover", 3)
     cluster.split("n3")
