@@ -72,6 +72,8 @@ def knows_of_alarm(state: SnapshotTaken) -> bool:
     problems = problems_by_code(state)
     if any(is_present for code, is_present in problems.items() if code not in _NOTICES):
         return True
+    if state.rejoin_wait:
+        return True
     expected_states = (MemberState.ALIVE, MemberState.LEFT)
     return any(member.claim.state not in expected_states for member in state.members)
 

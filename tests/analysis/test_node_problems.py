@@ -87,6 +87,11 @@ def test_gauge_and_status_report_the_same_problem(code):
         assert knows_of_alarm(snapshots[0].payload) == any(each.alarm for each in findings)
 
 
+def test_wait_to_rejoin_is_an_alarm_of_the_gauge():
+    (snapshot, *_) = snapshots_with({"rejoin_wait": "it is waiting for n2"})
+    assert knows_of_alarm(snapshot.payload)
+
+
 @pytest.mark.parametrize(("step", "codes"), [("leave", {"founder-left"}), ("kill", set())])
 def test_absent_founder_is_an_alarm_of_the_gauge_and_of_status(step, codes):
     cluster = LateObserver(Schedule([4], nodes=3, architecture="majority"))

@@ -37,12 +37,12 @@ _STOPS: Final = IdentityCache[frozenset[NodeId]](8)
 
 
 def announced_stops(view: ClusterView) -> frozenset[NodeId]:
-    """Return the nodes whose latest known process has told a peer that it is stopping."""
+    """Return the nodes whose latest known process has told a peer or the observer that it is stopping."""
     return _STOPS.get(view.nodes, None, lambda: _find_announced_stops(view))
 
 
 def _find_announced_stops(view: ClusterView) -> frozenset[NodeId]:
-    stopped_in: dict[NodeId, int] = {}
+    stopped_in = {name: node.epoch for name, node in view.nodes.items() if node.is_stopping}
     for peer in view.nodes.values():
         for name, belief in peer.beliefs.items():
             if belief.accuser and belief.shows_stop_of(name):

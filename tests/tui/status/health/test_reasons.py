@@ -8,13 +8,13 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, MS, SECOND, Config
-from cluster.inputs import RequestRefused, SnapshotQuery
+from cluster.inputs import RequestRefused, SnapshotQuery, StopCommand
 from cluster.messages import GetRequest, PutRequest, Refusal, RoomRequest
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.store.ring import partition_of
 from cluster.values.snapshot import HintCount, PathProblem, RecentOperations
 from tests.world import World
-from tui.cli.text.status_report import Reason, build_status
+from tui.cli.text.status_report import Reason, build_status, predict_outage
 from tui.explain.forecast import upcoming_events
 from tui.fold.fold import fold
 from tui.scene import Scene
@@ -247,3 +247,16 @@ def test_single_failure_names_its_long_key_and_asks_for_no_action_yet() -> None:
     report = build_status(inspected(world), world.now)
     assert report.fine
     assert re.search(f"{key}.*If that continues", report.advice[0])
+
+
+@pytest.mark.parametrize("pause_s", [0, 3])
+def test_last_report_of_a_stopping_node_does_not_count_it_as_running(pause_s: int) -> None:
+    world = formed()
+    world.pause("n3")
+    world.run(pause_s)
+    snapshots = [world.call(name, SnapshotQuery()) for name in ("n1", "n2")]
+    world.resume("n3")
+    world.ask("n3", StopCommand())
+    view = fold(ClusterView(), [*snapshots, world.call("n3", SnapshotQuery())])
+    assert not build_status(view, world.now).fine
+    assert predict_outage(view, world.now, ["n2"]).outcome != "safe"
