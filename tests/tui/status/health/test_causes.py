@@ -147,11 +147,13 @@ def test_udp_passes_only_in_a_direction_in_which_a_node_has_received_it() -> Non
     assert ("UDP" in alarm.cause, "UDP" in alarm.next_step) == (True, False)
 
 
-def test_wait_continues_a_rolling_update_unless_rooms_cannot_run() -> None:
+def test_wait_fails_at_once_for_rooms_that_only_an_operator_can_repair() -> None:
     updated = replace(TALLY, digest="bbbb", quarantined=("r1",), quarantined_count=1)
     assert not reason_to_delay_restart(five_nodes({"n1": {"room_code": updated}}), QUIET)
     broken = replace(updated, missing_kinds=("tally",), unrunnable_count=1)
-    assert reason_to_delay_restart(five_nodes({"n1": {"room_code": broken}}), QUIET)
+    view = five_nodes({"n1": {"room_code": broken}})
+    assert not reason_to_delay_restart(view, QUIET)
+    assert assess_health(view, QUIET).find_alarm("room-kind-missing")
 
 
 def test_pulses_carry_the_evidence_and_a_normal_start_raises_no_diagnosis() -> None:
