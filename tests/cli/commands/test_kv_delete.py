@@ -82,3 +82,15 @@ def is_readable(client: masterless.Client, key: str) -> bool:
     except masterless.RequestError:
         return False
     return True
+
+
+def test_delete_that_leaves_a_value_fails(monkeypatch) -> None:
+    with Simulation(3, seed=1) as cluster:
+        client = cluster.client("n1")
+        monkeypatch.setattr("tui.cli.commands.kv.connect", lambda _: cluster.client("n1"))
+        stale = client.put("cart", "milk").context
+        client.put("cart", "tea", context=stale)
+        command = ["kv", "delete", "cart", "--at", "127.0.0.1:1"]
+        assert masterless.main([*command, "--context", stale]) == 1
+        assert masterless.main(command) == 0
+        assert not client.get("cart")

@@ -36,6 +36,7 @@ from tui.cli.parser import Commands, Parser
 from tui.cli.text.kv import (
     FollowUpCommands,
     KvResponse,
+    count_surviving_values,
     kv_json,
     kv_stderr_lines,
     kv_stdout_bytes,
@@ -56,7 +57,7 @@ To store digits as a string, include double quotes in the argument: --add '"5"'.
 _SUBCOMMAND_HELP: Final = {
     "get": "Print the value of a key, and exit with status 1 if the key is missing or has siblings",
     "put": "Write a value to a key",
-    "delete": "Delete a key",
+    "delete": "Delete a key, and exit with status 1 if a value survives",
     "update": "Update a CRDT value, such as a counter, set or map",
 }
 _DEFAULT_TYPE: Final = "text/plain"
@@ -141,12 +142,14 @@ def _add_crdt_update_options(parser: Parser) -> None:
     operation.add_argument(
         "--add",
         nargs="+",
+        action="extend",
         metavar="VALUE",
         help="Amount to add to a counter, or elements to add to a set",
     )
     operation.add_argument(
         "--remove",
         nargs="*",
+        action="extend",
         metavar="VALUE",
         help="Elements to remove from a set. With no elements, remove the map field given by --field",
     )
@@ -301,6 +304,8 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> ExitStatus:
         )
     if status == 404:
         warn(f"{args.prog}: key {args.key!r} not found: {parse_json(body)['detail']}")
+    if args.verb == "delete" and count_surviving_values(response):
+        return EXIT_FAILURE
     return EXIT_FAILURE if status in (300, 404) else EXIT_OK
 
 

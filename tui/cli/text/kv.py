@@ -100,7 +100,7 @@ def kv_stderr_lines(
         notes.append(f"quorum: {response.proof}")
     if response.context and response.status != 300:
         notes.append(f"context: {response.context}")
-    if _count_surviving_values(response):
+    if count_surviving_values(response):
         outcome = (
             "The new value was stored as a sibling of the existing value, because a write "
             "replaces only the versions that were read before it"
@@ -121,7 +121,7 @@ def kv_terminal_lines(response: KvResponse, commands: FollowUpCommands) -> list[
     notes = [f"quorum: {_ACTION_OF_VERB[response.verb]} {', '.join(replicas)}"]
     if response.context:
         notes.append(f"context: {response.context}")
-    survivors = _count_surviving_values(response)
+    survivors = count_surviving_values(response)
     if response.status == 300:
         notes.append(
             "The key has concurrent values (siblings). To replace them all with VALUE, run:"
@@ -138,7 +138,7 @@ def kv_terminal_lines(response: KvResponse, commands: FollowUpCommands) -> list[
     return notes
 
 
-def _count_surviving_values(response: KvResponse) -> int:
+def count_surviving_values(response: KvResponse) -> int:
     """Return the number of earlier values that a put or a delete has not superseded."""
     if response.verb not in ("put", "delete") or not response.body:
         return 0
