@@ -12,6 +12,8 @@ from tests.procedures.simulated import run_with_json
 from tests.rooms.orders import Orders
 from tui.status.health.restarts import reason_to_delay_restart
 
+pytestmark = pytest.mark.usefixtures("restore_behaviours")
+
 
 @pytest.fixture
 def cluster() -> Shutdown:

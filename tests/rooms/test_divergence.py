@@ -11,6 +11,8 @@ from cluster.values.rooms import Durability
 from cluster.values.voters import StrictQuorum
 from tests.rooms.orders import Concatenated, add, start
 
+pytestmark = pytest.mark.usefixtures("restore_behaviours")
+
 
 def fail(*_arguments) -> None:
     raise ValueError("no rule")
@@ -39,9 +41,9 @@ def states_by_last_item(simulation: masterless.Simulation) -> dict[str, dict]:
     return {row["state"]["items"][-1]: row for row in rows}
 
 
-def error_of(request, *arguments) -> str:
+def error_of(request, *arguments, **options) -> str:
     with pytest.raises(masterless.RequestError) as raised:
-        request("shop", *arguments)
+        request("shop", *arguments, **options)
     return raised.value.code
 
 
@@ -61,7 +63,9 @@ def test_a_diverged_room_stops_and_continues_with_the_chosen_state(
 ) -> None:
     simulation, orders = diverge(monkeypatch, kind, keep, restarts=restarts)
     client = simulation.client()
-    assert error_of(client.call_room, {}) == error_of(client.open_room, kind) == "diverged"
+    assert (
+        error_of(client.call_room, {}) == error_of(client.open_room, kind, keep=keep) == "diverged"
+    )
     status = simulation.status()
     assert not status.healthy
     assert "`shop`" in status.verdict
@@ -114,7 +118,7 @@ def test_states_that_fit_no_record_keep_the_room_stopped_without_its_home(monkey
     getattr(simulation, fault)(home)
     simulation.run(7)
     client = simulation.client(max(orders - {home}))
-    assert error_of(client.call_room, {}) == error_of(client.open_room) == "diverged"
+    assert error_of(client.call_room, {}) == error_of(client.open_room, keep="memory") == "diverged"
     listing = client.room_states("shop").value
     assert (len(listing["states"]), listing["absent"]) == ((2, 0) if fault == "stop" else (1, 1))
     client.resolve_room("shop", listing["states"][0]["id"])

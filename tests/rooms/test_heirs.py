@@ -80,7 +80,9 @@ def test_node_leaves_only_after_the_restart_and_the_handoff() -> None:
 def test_large_state_survives_a_write_of_the_record() -> None:
     show, home = with_heir_room(replace(DEMO, rooms=replace(DEMO.rooms, state_bytes_max=10)))
     show.answer(home, ROOM, "ada")
-    repeat = RoomRequest(ROOM, "open", write_id=derive_write_id("open").for_retry(SECOND))
+    repeat = RoomRequest(
+        ROOM, "open", keep="heir", write_id=derive_write_id("open").for_retry(SECOND)
+    )
     assert isinstance(show.world.call(home, repeat), RoomResponse)  # Its receipt is stored.
     assert show.scores(home, ROOM) == {"ada": 10}
 

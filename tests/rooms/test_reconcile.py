@@ -23,6 +23,8 @@ from cluster.values.rooms import (
 from cluster.values.versions import EMPTY, put
 from tests.rooms.orders import Concatenated, Orders
 
+pytestmark = pytest.mark.usefixtures("restore_behaviours")
+
 OLD, NEW = Token(1, "n1", 1), Token(2, "n2", 1)
 LINEAGE = Lineage((OLD.opening,))
 ROOT = initial_history(LINEAGE.openings)

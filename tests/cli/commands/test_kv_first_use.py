@@ -283,7 +283,7 @@ def test_a_placeholder_for_a_long_value_is_explained(cluster: Simulation, run: R
 
 
 def test_an_invalid_address_is_shown_without_its_query(run: Run) -> None:
-    refusal = run("kv", "get", "cart", "--at", f"http://{AT}/?token=top-secret")
+    refusal = run("kv", "get", "cart", "--at", f"http://{AT}/?key=top-secret")
     assert (refusal.status, AT in refusal.err, "top-secret" in refusal.err) == (2, True, False)
 
 

@@ -52,7 +52,7 @@ def test_full_disk_leaves_existing_history_files_intact(
     played = Trial(options_from_spec(TrialSpec(1, "calm", 2 * SECOND, nodes=3)))
     played.run()
     export_elle_and_describe(str(tmp_path), played)
-    files = {path: path.write_text("an older history") for path in tmp_path.iterdir()}
+    files = {path: path.read_text() for path in tmp_path.iterdir()}
     assert files
 
     def full(path: Path, *_: object, **_options: object) -> int:
@@ -63,7 +63,7 @@ def test_full_disk_leaves_existing_history_files_intact(
         patched.setattr(Path, "write_text", full)
         with pytest.raises(CommandError, match=rf"{tmp_path}/.*: No space left"):
             export_elle_and_describe(str(tmp_path), played)
-    assert {path.read_text() for path in tmp_path.iterdir()} == {"an older history"}
+    assert {path: path.read_text() for path in tmp_path.iterdir()} == files
 
 
 @pytest.mark.slow

@@ -204,7 +204,7 @@ def test_option_without_effect_names_the_option_that_it_requires(
         (("--notes", "9" * 5_000), "must be between 0 and 65535"),
         (("--notes-host", "0.0.0.0"), "requires --notes PORT"),
         (
-            ("--notes", "http://127.0.0.1:1/notes", "--notes-host", "0.0.0.0"),
+            ("--notes", "-", "--notes-host", "0.0.0.0"),
             "requires --notes PORT",
         ),
         (("--with-notes", "--check"), "requires --export FILE.html"),

@@ -64,7 +64,9 @@ def test_failed_export_keeps_the_existing_file(
     why: BaseException, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = tmp_path / "kept.svg"
-    file.write_text("an older picture")
+    with Recording(RECORDING) as recording:
+        export_timeline(recording, file, ExportOptions(at_us=200_000))
+    older_picture = file.read_text()
 
     def full(path: Path, _text: str, **_options: object) -> int:
         path.touch()
@@ -74,7 +76,7 @@ def test_failed_export_keeps_the_existing_file(
         patched.setattr(Path, "write_text", full)
         with pytest.raises(type(why)):
             export_timeline(recording, file, ExportOptions(at_us=300_000))
-    assert file.read_text() == "an older picture"
+    assert file.read_text() == older_picture
     assert [path.name for path in tmp_path.iterdir()] == ["kept.svg"]
 
 
