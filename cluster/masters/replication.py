@@ -432,7 +432,7 @@ class MasterWrites:
         """
         if write_id.age_us:
             return write_id.first_attempt_at(self._out.now)
-        if not _removes_unseen_value(request, stored):
+        if not isinstance(request, DeleteRequest) or not _removes_unseen_value(request, stored):
             return None
         for receipt in (*self._archive.receipts(request.key), *stored.receipts):
             if request.context == {receipt.actor: receipt.counter}:
