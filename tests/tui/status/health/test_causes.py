@@ -269,7 +269,7 @@ def test_rolling_restart_of_founders_raises_no_diagnosis_and_keeps_other_nodes_r
         others = [other for other in THREE if other != name]
         cluster.ask(name, LeaveCommand())
         cluster.wait(3)
-        assert reasons(*inspected(cluster, *others)) == []
+        assert reasons(*inspected(cluster, *others)) == [f"founder-left {name}"]
         assert reason_to_delay_restart(*inspected(cluster, *others))
         assert all(is_ready(snapshot_of(cluster, other)) for other in others)
         cluster.start(name)

@@ -228,7 +228,9 @@ def test_advice_to_start_empty_predicts_the_reads_that_fail(killed: list[str]) -
     (step,) = (text for text in advice if "empty data directory" in text)
     world.start("n3", ("n1",), wipe=True)
     world.run(15)
-    failed = sum(isinstance(world.call("n1", GetRequest(key)), Refusal) for key in keys.values())
+    assert not any(isinstance(world.call("n1", GetRequest(key)), Refusal) for key in keys.values())
+    missing = {partition_of(b"m%d" % number, 16): b"m%d" % number for number in range(200)}
+    failed = sum(isinstance(world.call("n1", GetRequest(key)), Refusal) for key in missing.values())
     assert re.findall(r"(\d+) of 16", step) == ([str(failed)] if failed else [])
     assert bool(failed) == ("n5" in killed)
 
