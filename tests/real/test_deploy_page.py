@@ -198,12 +198,12 @@ def test_documented_kubernetes_procedures_keep_the_keys(
             await until_whole(clients, STARTED_WITHIN_S)
             backed_up = dict(clients.acknowledged)
             writing = asyncio.create_task(clients.write())
-            await follow(block("settle masterless-0"))
+            await follow(block("umask 077\nsettle masterless-0"))
             writing.cancel()
             assert await clients.lost() == []
 
             assert (await clients.clients[0].put("after", b"the backup")).status == 201
-            await follow(block("pods="))
+            await follow(block("umask 077\npods="))
             clients.acknowledged = backed_up
             assert await clients.lost() == []
             assert (await clients.clients[0].get("after")).status == 404

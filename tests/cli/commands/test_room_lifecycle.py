@@ -46,9 +46,9 @@ async def test_crashing_room_is_marked_failed_and_can_be_reopened(
     refused = run("room", at, "poisoned")
     assert refused.returncode == 1
     assert b"poisoned" in refused.stderr
-    opened = run("room", at, "poisoned", "open")
+    opened = run("room", at, "poisoned", "open", "--keep", "memory")
     assert opened.returncode == 0
-    again = run("room", at, "poisoned", "open")
+    again = run("room", at, "poisoned", "open", "--keep", "memory")
     assert again.returncode == 0
     assert again.stderr != opened.stderr, "only the first call revives the room"
     assert run_json("rooms", at)["failed"] == []
