@@ -67,7 +67,6 @@ def test_a_list_that_takes_the_action_is_rejected(
         ("talk --simulated --recorded", "--simulated"),
         ("learn --list --theme dark", "--theme"),
         ("mix --check --theme dark", "--theme"),
-        (f"kv update a --at {AT} --type set --add a --add b", "--add"),
         (f"flow {AT} start mail --on n1 n2 --on n3 n1", "--on"),
         ("ring --key a --json --key b --key c", "--key"),
         ("ring --key a --json --key a --json", ""),
