@@ -156,7 +156,9 @@ class RoomRouter:
         call.sent_to, call.retry_at = home, 0
         fence = self._fences.get(call.request.room, NO_TOKEN)
         request = call.request
-        if request.write_id is None and home != self._out.name and _may_resend(request):
+        # Another node can finish a local `open` from its record, so that request needs an ID too.
+        is_local = home == self._out.name and request.act != "open"
+        if request.write_id is None and not is_local and _may_resend(request):
             write_id = derive_write_id(self._out.name, self._out.epoch, "room", call_id)
             request = call.request = replace(request, write_id=write_id)
         if call.maybe_applied and request.write_id is not None:

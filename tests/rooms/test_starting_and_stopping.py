@@ -46,6 +46,14 @@ def test_one_close_ends_a_room_whose_open_was_resent_in_a_one_way_cut():
     assert [name for name in duplicated if show.processes(name)] == []
 
 
+def test_an_open_at_the_home_node_gives_the_room_the_opening_of_the_request():
+    show = cluster(3)
+    (name,) = names_at(show, "n1", 1)
+    show.world.call("n1", RoomRequest(name, "open", b"{}"))
+    ((_, process),) = show.processes(name)
+    assert len(process.lineage.openings) == 2
+
+
 def test_a_record_that_arrives_while_a_call_fails_starts_its_room():
     source, show = cluster(3), cluster(3)
     (name,) = names_at(show, "n1", 1)
