@@ -126,6 +126,12 @@ def test_slides_are_printed_as_text_without_a_terminal(
     assert "Before" not in capsys.readouterr().out
 
 
+def test_misspelled_claim_block_fails_the_check(tmp_path: Path) -> None:
+    deck = tmp_path / "deck.md"
+    deck.write_text("# One\n\n```claims\nalive = 99\n```\n")
+    assert masterless.main(["talk", str(deck), "--check"]) == 3
+
+
 def test_incomplete_recording_fails_the_check(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
