@@ -10,11 +10,14 @@ from typing import Final
 
 from cluster.errors import ExitStatus
 from cluster.lab.demo import listen_for_stop_signals
+from cluster.runtime.tasks import cancel_and_wait
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError
 from tui.cli.output import say, warn
 from tui.engines.registry import without_secrets
 from tui.recording.writer import Recorder
+from tui.sources.followed_demo import next_phase
 from tui.sources.live import LiveSource, now_us
+from tui.sources.own_clusters import LaunchCommand, own_cluster_of
 from tui.sources.polled import ExternalClusterSource, open_fact_source
 from tui.terminal import is_ansi_terminal
 from tui.view.format import counted, format_bytes, format_stopwatch
@@ -33,20 +36,39 @@ LOST: Final = ("removed", "replaced")
 async def record_cluster(
     address: str, path: Path, duration_s: float | None, prog: str
 ) -> ExitStatus:
-    """Record a cluster until Ctrl-C or for `duration_s` seconds, and finalise the file.
+    """Record a cluster until Ctrl-C or for `duration_s` seconds, and finalise the file. The recording
+    of a demo or a talk also ends when that command discards its cluster.
 
     Raises `OSError` if the file can't be created, and `CommandError` if a later write fails.
     """
     source = open_fact_source(address)
     address = without_secrets(address)
     recorder = Recorder(path, address, now_us())
+    discarded = asyncio.create_task(_wait_until_discarded(recorder), name="list of clusters")
     try:
-        await _record_until_stopped(source, recorder, duration_s)
+        await _record_until_stopped(source, recorder, duration_s, discarded)
+        if discarded.done():
+            warn(f"The recording has ended, because the {discarded.result()} stopped this cluster.")
         return _print_summary(recorder, path, address, prog)
     except BrokenPipeError:
         raise  # The output pipe was closed, but the recording is complete.
     except OSError as error:
         raise file_write_error(path, recorder, error, prog) from None
+    finally:
+        await cancel_and_wait(discarded)
+
+
+async def _wait_until_discarded(recorder: Recorder) -> LaunchCommand:
+    """Wait until the user's demo or talk has stopped the recorded nodes for good, and return that
+    command. Any other cluster can return at the same addresses, so the wait for it never ends.
+    """
+    while not any(node.pid for node in recorder.view.nodes.values()):  # noqa: ASYNC110
+        await asyncio.sleep(RECORD_PERIOD_S)
+    owner = own_cluster_of(recorder.view)
+    if owner is None or owner.command == "up":
+        return await asyncio.get_running_loop().create_future()
+    await next_phase(owner)
+    return owner.command
 
 
 def _remove_empty_recording(path: Path, recorder: Recorder) -> None:
@@ -76,14 +98,17 @@ def file_write_error(path: Path, recorder: Recorder, error: OSError, prog: str) 
 
 
 async def _record_until_stopped(
-    source: LiveSource | ExternalClusterSource, recorder: Recorder, duration_s: float | None
+    source: LiveSource | ExternalClusterSource,
+    recorder: Recorder,
+    duration_s: float | None,
+    discarded: asyncio.Task[LaunchCommand],
 ) -> None:
     is_terminal = is_ansi_terminal(sys.stderr)
     with recorder, listen_for_stop_signals() as stopping:
         source.start()
         polls = 0
         try:
-            while not stopping.is_set():
+            while not (stopping.is_set() or discarded.done()):
                 with suppress(TimeoutError):
                     async with asyncio.timeout(RECORD_PERIOD_S):
                         await stopping.wait()
