@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from cluster.lab.fork_server import can_fork
+from tui.sources.own_clusters import running_clusters
 
 VERDICT = 1
 ROOT = Path(__file__).resolve().parents[3]
@@ -219,3 +220,27 @@ def test_terminal_is_restored_after_a_signal(
         assert time.monotonic() < deadline
         time.sleep(0.02)
     assert not terminal.taken()
+
+
+@pytest.mark.slow
+def test_reset_replaces_the_nodes_and_ends_a_recording(terminals, tmp_path):
+    terminal = terminals(120, 36, XDG_STATE_HOME=os.environ["XDG_STATE_HOME"])
+    terminal.see_agreement()
+    (old,) = running_clusters()
+    path = tmp_path / "demo.rec"
+    command = [sys.executable, ROOT / "masterless.py", "record", old.nodes[0].http_address, path]
+    recorder = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    try:
+        deadline = time.monotonic() + 60
+        while not path.exists() or path.stat().st_size < 20_000:
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
+        terminal.press(":reset majority 3", "Enter")
+        _, errors = recorder.communicate(timeout=60)
+    finally:
+        recorder.kill()
+        recorder.wait()
+    assert (recorder.returncode, "the demo stopped this cluster" in errors) == (0, True)
+    terminal.see("3 of 3 alive")
+    terminal.see("follower")
+    assert not any(runs(node.pid) for node in old.nodes)
