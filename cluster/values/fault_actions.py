@@ -42,6 +42,8 @@ MASTER: Final = "master"
 """Placeholder for the node that is the master when a slide or `--inject` first refers to it."""
 _TOGGLED: Final[dict[FaultCommand, FaultCommand]] = {"pause": "resume", "isolate": "heal"}
 _REPAIRS: Final = ("start", "resume", "heal", "reconnect", "undo")
+_WITHOUT_PROCESS: Final = ("start", "heal", "wipe")
+"""The commands that can name a node without a process. `wipe` acts on the node's disk."""
 _NUMBER: Final = re.compile(r"[0-9]{1,9}")
 _NAMES_SHOWN_MAX: Final = 8
 _QUOTED_CHARACTERS_MAX: Final = 40
@@ -150,6 +152,28 @@ def resolve_toggle(
             return FaultAction(_TOGGLED[order], (node,))
         case _:
             return requested_fault(request)
+
+
+# --- nodes that have exited --------------------------------------------------------------------------
+
+
+def not_running_message(name: str) -> str:
+    return f"{name} is not running. Restart it first."
+
+
+def exited_node_refusal(fault: FaultAction, has_exited: Callable[[NodeId], bool]) -> str:
+    """Return the reason why a user can't inject a fault into a node that has exited, or "".
+
+    Every interface calls this function for a user's command. A cue or a link is a stored script, so
+    its network fault is applied even to such a node, and takes effect when the node restarts.
+    """
+    ends_delay = fault.order == "slow" and not fault.amount
+    if ends_delay or fault.order in _WITHOUT_PROCESS:
+        return ""
+    exited = [name for name in fault.nodes if has_exited(name)]
+    if fault.order == "split" and len(exited) < len(fault.nodes):
+        return ""  # The split separates the running nodes of the side.
+    return not_running_message(exited[0]) if exited else ""
 
 
 # --- the grammar -------------------------------------------------------------------------------------

@@ -249,7 +249,7 @@ class LiveBackend:
         try:
             if act.fault is not None:
                 fault = await self._resolve_master(self._demo, act.fault)
-                return ActionResult(await self.apply_fault(fault))
+                return ActionResult(await self._inject(self._demo, fault))
             return ActionResult(await self._perform_cluster_action(self._demo, act))
         except LabError as error:
             raise TalkBackendError(str(error)) from None
@@ -269,7 +269,13 @@ class LiveBackend:
     async def apply_fault(self, request: FaultRequest) -> ActionSummary:
         if self._demo is None:
             raise LabError(NO_CLUSTER)
-        return await (self._key_writer or self._demo).apply_fault(request)
+        self._demo.lab.check_fault(request)
+        return await self._inject(self._demo, request)
+
+    async def _inject(self, demo: Demo, request: FaultRequest) -> ActionSummary:
+        if self._key_writer is not None:
+            return await self._key_writer.apply_scripted_fault(request)
+        return await demo.apply_fault(request)
 
     async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
         if (demo := self._demo) is None:

@@ -183,9 +183,10 @@ class SimulatedBackend:
     def _apply_user_action(self, action: UserAction) -> ActionSummary:
         if self._watched is None:
             raise LabError(NO_CLUSTER)
+        self._watched.players.is_auditing = True
         try:
-            return self._apply_action(self._watched, action)
-        except TalkBackendError as error:
+            return self._watched.apply_new_action(action)
+        except FaultRefusedError as error:
             raise LabError(str(error)) from None
 
     def _perform_action(self, world: AuditedSimulation, action: Act) -> ActionSummary:

@@ -70,7 +70,7 @@ class Simulator:
         self._world.run(self._world.now + 3 * SECOND)
 
     async def apply(self, request: FaultRequest) -> None:
-        self._simulation.apply_action(request)
+        self._simulation.apply_new_action(request)
 
     async def observe(self) -> Effects:
         self._world.run(self._world.now + SECOND // 10)
@@ -106,6 +106,7 @@ class RealNodes:
         self._facts = facts
 
     async def apply(self, request: FaultRequest) -> None:
+        self._lab.check_fault(request)
         await self._lab.apply_fault(request)
 
     async def observe(self) -> Effects:
@@ -147,6 +148,9 @@ class BeamNodes(RealNodes):
     def __init__(self, lab: Lab, facts: list[Fact], probe: asyncio.subprocess.Process) -> None:
         super().__init__(lab, facts)
         self._probe = probe
+
+    async def apply(self, request: FaultRequest) -> None:
+        await self._lab.apply_fault(request)
 
     async def _observe_links(self, effects: Effects) -> None:
         names = [name for name in self._lab.nodes.names() if short_name(name) in effects.running]

@@ -21,6 +21,7 @@ from cluster.values.faults import Direction, describe_link
 from cluster.values.members import Address, NodeId
 from tui.dashboard.actions import ONLY_CUTS
 from tui.recording.playback import Notice
+from tui.status.state.liveness import fault_refusal
 from tui.view.model import ClusterView
 
 NOTHING_TO_UNDO: Final = "This dashboard has cut no links. Use :heal to heal links that others cut."
@@ -61,7 +62,12 @@ class LinkFaultInjector:
 
     async def apply_fault(self, request: FaultRequest) -> Notice:
         """Cut or heal links. Raises LabError for any fault that affects a process."""
-        fault = resolve_toggle(request, self._has_fault)
+        fault, view = resolve_toggle(request, self._has_fault), self._view()
+        if refusal := fault_refusal(view, fault, view.at):
+            raise LabError(refusal, kind="not-running")
+        return await self._change_links(fault)
+
+    async def _change_links(self, fault: FaultAction) -> Notice:
         match fault.order, fault.nodes:
             case "isolate", (name,):
                 if self._find_isolation(name) is not None:

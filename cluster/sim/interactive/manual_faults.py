@@ -14,7 +14,12 @@ from cluster.sim.faults import FaultEpisodeInjector, TimedFault
 from cluster.sim.interactive.commands import RejectionCode
 from cluster.sim.simulator import World
 from cluster.sim.stepping.gate import ActionSummary
-from cluster.values.fault_actions import FaultRequest, resolve_toggle
+from cluster.values.fault_actions import (
+    FaultRequest,
+    exited_node_refusal,
+    not_running_message,
+    resolve_toggle,
+)
 from cluster.values.faults import (
     BY_ORDER,
     DELAY_MS_MAX,
@@ -63,6 +68,13 @@ class ManualFaults:
         self._last_number = FIRST_NUMBER
         self._undo_stack: list[TimedFault] = []
         """The episodes that undo can end, oldest first."""
+
+    def check(self, action: FaultRequest) -> None:
+        """Raise `FaultRefusedError` if a user's fault targets a node that has exited."""
+        fault, hosts = resolve_toggle(action, self._has_fault), self._world.hosts
+        exited = {name for name, host in hosts.items() if host.node is None}
+        if refusal := exited_node_refusal(fault, lambda name: name in exited):
+            raise FaultRefusedError(refusal, "not-running")
 
     def perform(self, action: FaultRequest) -> ActionSummary:
         """Apply a fault command and return a clause in the past tense, such as "killed n3". Raise
@@ -181,7 +193,7 @@ class ManualFaults:
     def _apply_process_fault(self, command: FaultCommand, name: str) -> ActionSummary:
         host = self._world.host(name)
         if host.node is None:
-            raise FaultRefusedError(f"{name} is not running; restart it first", "not-running")
+            raise FaultRefusedError(not_running_message(name), "not-running")
         if host.paused and command in ("drain", "undrain", "leave", "stop"):
             raise FaultRefusedError(f"{name} cannot {command} while it is paused", "paused")
         if command == "drain":

@@ -220,6 +220,13 @@ class InteractiveSim:
         if not self.stepper.active:
             self.world.run_until(is_done, STEP_MAX_US)
 
+    def apply_new_action(self, action: UserAction) -> ActionSummary:
+        """Apply an action that the user has just entered, as opposed to one from a link or a cue."""
+        if isinstance(action, FaultAction | Toggle):
+            self.world.run(self.world.now)  # A node can start or exit in this microsecond.
+            self.acts.check(action)
+        return self.apply_action(action)
+
     def apply_action(self, action: UserAction) -> ActionSummary:
         """Inject a fault, send a client request or apply a step command on the user's behalf, and
         return a status message. Raise `FaultRefusedError` if the action is invalid.
@@ -607,6 +614,6 @@ class WatchSession:
         if isinstance(action, WriterOrder) and action.verb != "write":
             self._has_replayed_hold = False
         try:
-            return self._build_response(message=self.simulation.apply_action(action))
+            return self._build_response(message=self.simulation.apply_new_action(action))
         except FaultRefusedError as error:
             return self._build_response(error_text=str(error), code=error.code)

@@ -124,7 +124,7 @@ def test_wording_of_progress_and_of_an_existing_file(
     output = capsys.readouterr()
     assert output.out.startswith("0.5 s  killed n3\n")
     assert "To view the recording, run: " in output.out
-    assert output.err == "1 s  kill n3: n3 is not running; restart it first\n"
+    assert output.err == "1 s  kill n3: n3 is not running. Restart it first.\n"
     masterless.main(command)
     assert "already exists" in capsys.readouterr().err
 

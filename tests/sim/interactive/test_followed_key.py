@@ -245,8 +245,8 @@ def test_players_avoid_a_wiped_node_during_a_hold_until_it_has_found_a_peer() ->
     players = viewer.session.simulation.players
     players.choose_node(dice)
     viewer.send(WriterOrder("pause", ("removal",)))
-    viewer.fault("wipe n3")
     viewer.fault("isolate n3")
+    viewer.fault("wipe n3")
     viewer.fault("start n3")
     viewer.wait(SECOND)
     assert N3 not in {players.choose_node(dice) for _ in range(50)}

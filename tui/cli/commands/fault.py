@@ -122,6 +122,8 @@ def _add_node_faults(verbs: Any) -> None:
 
 def fault_command(args: argparse.Namespace) -> ExitStatus:
     """Inject or remove a network fault, and print the node's active faults."""
+    from cluster.values.fault_actions import FaultAction
+    from cluster.values.members import NodeId
     from tui.cli.cluster_queries import unknown_peers_error
 
     if args.verb == "heal" and args.everywhere:
@@ -130,6 +132,11 @@ def fault_command(args: argparse.Namespace) -> ExitStatus:
         return _run_fault_action(args, lambda faults, _: faults.heal())
     if args.verb != "heal" and (reason := unknown_peers_error(send_request, args.at, args.peers)):
         raise CommandError(reason, EXIT_USAGE)
+    if args.verb != "heal" and args.peers:
+        # Each of these subcommands acts on links, so it needs its peers as a cut does.
+        _refuse_exited_nodes(
+            FaultAction("cut", tuple(map(NodeId, args.peers))), *cluster_view(args.at)
+        )
     body: dict[str, Any] = {"kind": args.verb, "peers": args.peers}
     for name in ("direction", "fraction", "delay_ms"):
         if hasattr(args, name):
@@ -153,9 +160,18 @@ def prompt_fault_command(args: argparse.Namespace) -> ExitStatus:
             )
         view, now = cluster_view(args.at)
         warn_about_unread_members(view, now)
-        return _set_loss_or_delay(resolve_nodes(fault, view.nodes), view)
+        fault = resolve_nodes(fault, view.nodes)
+        _refuse_exited_nodes(fault, view, now)
+        return _set_loss_or_delay(fault, view)
     except InvalidFaultError as error:
         raise OptionError(str(error)) from None
+
+
+def _refuse_exited_nodes(fault: FaultAction, view: ClusterView, now: int) -> None:
+    from tui.status.state.liveness import fault_refusal
+
+    if refusal := fault_refusal(view, fault, now):
+        raise CommandError(refusal, EXIT_USAGE)
 
 
 def _set_loss_or_delay(fault: FaultAction, view: ClusterView) -> ExitStatus:

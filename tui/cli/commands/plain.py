@@ -238,7 +238,7 @@ async def run_text_demo(
         feed.launcher_facts.append(fact)
 
     async def run_script(script: DemoScript) -> None:
-        target = ScriptTarget(demo, lambda: feed.view, demo.apply_fault, print_note)
+        target = ScriptTarget(demo, lambda: feed.view, partial(_apply_user_fault, demo), print_note)
         if tour is None:
             await script.run_to_end(target)
         else:
@@ -280,6 +280,11 @@ async def run_text_demo(
             await demo.stop()
             await source.close()
             await asyncio.gather(starting, return_exceptions=True)
+
+
+async def _apply_user_fault(demo: Demo, request: FaultRequest) -> str:
+    demo.lab.check_fault(request)
+    return await demo.apply_fault(request)
 
 
 async def _run_tour(

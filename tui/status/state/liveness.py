@@ -12,9 +12,10 @@ from typing import Final, Literal
 
 from cluster.analysis.incidents.model import Incident
 from cluster.api.http_client import HANGS, REFUSES
+from cluster.values.fault_actions import FaultAction, exited_node_refusal
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import is_live, member_agreement
-from tui.status.state.system import is_inspected
+from tui.status.state.system import has_left, is_inspected
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView, is_stopped_for_launcher
 
@@ -91,9 +92,21 @@ def are_stopped(view: ClusterView, names: Iterable[NodeId], now: int) -> bool:
     return {liveness(view, name, now) for name in names} == {"stopped"}
 
 
+def are_running(view: ClusterView, names: Iterable[NodeId], now: int) -> bool:
+    """Return whether there is at least one name, and each of those nodes has reported recently."""
+    return {liveness(view, name, now) for name in names} == {"running"}
+
+
 def has_exited(view: ClusterView, name: NodeId, now: int) -> bool:
     """Return whether a node is known to be stopped, and not by a pause."""
     return liveness(view, name, now) == "stopped" and view.nodes[name].process != "paused"
+
+
+def fault_refusal(view: ClusterView, fault: FaultAction, now: int) -> str:
+    """Return the reason to refuse a fault whose node is known to have exited, or ""."""
+    return exited_node_refusal(
+        fault, lambda name: has_left(view, name) or has_exited(view, name, now)
+    )
 
 
 def has_returned(view: ClusterView, incident: Incident, now: int) -> bool:
