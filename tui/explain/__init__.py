@@ -17,6 +17,7 @@ Other modules
 
 - `caption` describes a moment that has no stage. `write_steps`, `fork_picture` and `stale_reads`
   explain one operation or key, and `followed` selects that key.
+- `active_faults` keeps the picture of an injected fault in place of unrelated requests.
 - `meaning` holds the statement of a mark or a caption as data.
 - `ring_state`, `forecast` and `claims` decide what is said about the ring, the next events and the
   measured results.

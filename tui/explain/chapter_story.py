@@ -17,6 +17,7 @@ from tui.explain.pictures import join_or_drain_picture, stage_picture
 from tui.explain.pictures.chapter_captions import ChapterKind, chapter_caption
 from tui.explain.pictures.key_repairs import lost_hint_row
 from tui.explain.pictures.model import StagePicture, stage_of
+from tui.explain.pictures.partitions import is_leave
 from tui.explain.stages import stage_titles
 from tui.explain.write_steps import Step
 from tui.scene import Scene
@@ -94,14 +95,21 @@ class ChapterStory(NamedTuple):
 _SECTIONS: Final = IdentityCache[tuple[Section, ...]](16)
 
 
+def whole_section(picture: StagePicture) -> Section:
+    """Return the only section of a picture that has no stages."""
+    return Section(_WHOLE, steps=picture.brief_steps)
+
+
 def chapter_story(scene: Scene, chapter: Chapter) -> ChapterStory | None:
     """Return the story of a chapter, or None if none of its stages was observed."""
     source = chapter.source
     caption = chapter_caption(scene.view, chapter.kind, source)
     if not isinstance(source, IncidentAccount):
         picture = join_or_drain_picture(scene.view, source, highlighted_key(scene))
-        section = Section(_WHOLE, steps=picture.brief_steps)
-        return ChapterStory((section,), caption, _titles(scene, chapter, source.subject))
+        titles = _titles(scene, chapter, source.subject)
+        if is_leave(scene.view, source):
+            titles = f"the departure of {source.subject}", "the departure"
+        return ChapterStory((whole_section(picture),), caption, titles)
     if chapter.kind == "loss":
         loss = _loss_sections(lost_hint_row(stage_of(scene.view, source, "hints")), source)
         return ChapterStory(tuple(loss), caption, _titles(scene, chapter, source.subject))

@@ -24,6 +24,7 @@ MarkKind = Literal[
     # Membership.
     "unanswered ping",  # A ping to `about` got no reply.
     "probe request",  # The source asked the target to ping `about`.
+    "round trip",  # The source's reply reached the target `count` microseconds after the target's ping.
     "opinion",  # The node gave `about` the state `code`, or gave it to `count` peers.
     "news",  # The source told the target that `about` has the state `code`.
     "denial",  # The node denied that it had failed.

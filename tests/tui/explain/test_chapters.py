@@ -12,6 +12,7 @@ from cluster.config import MS, SECOND
 from cluster.facts import CopyObserved, Fact
 from tests.tui.screens.overview.layout_checks import Drawing
 from tests.tui.screens.overview.simulated import SimulatedCluster
+from tui.explain.active_faults import leading_link_episode
 from tui.explain.chapters import current_chapter
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import PicturedStory, pictured_story
@@ -34,8 +35,11 @@ def story_of(scene: Scene) -> PicturedStory:
 
 def name_of(scene: Scene) -> str:
     story = story_of(scene)
+    chapter = current_chapter(scene, 0)
+    if (episode := leading_link_episode(scene, chapter)) is not None:
+        return episode.fault.kind
     if story.sections:
-        return current_chapter(scene, 0).kind
+        return chapter.kind
     if any(step.labels[0].startswith("hint") for step in story.steps if step.labels):
         return "write with a hint"
     return "write" if story.has_client else "nothing"
@@ -79,7 +83,7 @@ def test_newer_fault_replaces_a_picture_at_once() -> None:
     cluster = interactive().run("kill n4", 1, "kill n2")
     assert current_chapter(cluster.scene, 0).source.subject == "n2"
     cluster.run(2, "cut n1 n3")
-    assert name_of(cluster.scene) == "nothing"
+    assert name_of(cluster.scene) == "cut"
 
 
 def test_operation_of_the_user_replaces_a_picture_at_once() -> None:
@@ -91,7 +95,7 @@ def test_operation_of_the_user_replaces_a_picture_at_once() -> None:
 def test_write_from_before_a_fault_without_an_incident_is_not_shown() -> None:
     cluster = interactive()
     assert name_of(cluster.scene) == "write"
-    assert name_of(cluster.run("slow n2 50ms").scene) == "nothing"
+    assert name_of(cluster.run("lose 5%").scene) == "nothing"
 
 
 @pytest.mark.parametrize("fault", ["kill", "pause"])

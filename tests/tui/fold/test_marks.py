@@ -38,7 +38,7 @@ def test_timeline_keeps_only_the_last_label_of_a_renamed_mark() -> None:
 @pytest.mark.wording
 def test_single_cut_is_not_called_a_split() -> None:
     observer = OpenObserver(Schedule([("cut_one_way", "n1", "n2"), 2]))
-    assert fault_labels(observer) == ["n1 cut off from n2"]
+    assert fault_labels(observer) == ["n1 to n2 cut one way"]
 
 
 @pytest.mark.wording

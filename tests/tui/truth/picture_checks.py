@@ -20,12 +20,13 @@ from tests.tui.truth.picture_judge import RULES, Judge, are_names_of
 from tests.tui.truth.run import REPORT_US
 from tests.tui.truth.schedules import Schedule
 from tests.tui.truth.wiretap import WiretappedRun
+from tui.explain.active_faults import leading_link_episode
 from tui.explain.caption import explain_moment
 from tui.explain.caption.moment import Caption
 from tui.explain.chapters import current_chapter
 from tui.explain.followed import followed_copies
 from tui.explain.meaning import Meaning
-from tui.explain.pictured_story import pictured_story
+from tui.explain.pictured_story import PicturedStory, pictured_story
 from tui.explain.pictures import join_or_drain_picture, stage_picture
 from tui.explain.pictures.model import StagePicture
 from tui.explain.write_steps import Link, Step, shorter_forms
@@ -34,7 +35,9 @@ from tui.status.details.incident_stages import incident_stages
 from tui.status.details.key_copies import snapshot_copies
 from tui.status.details.short_values import shortened
 from tui.status.stories.sequence import CLIENT
+from tui.view.episodes.link_faults import LinkEpisode
 from tui.view.episodes.model import episode_id_of
+from tui.view.format import latency
 
 _SLACK_US: Final = 100 * MS
 """Time by which a packet can precede a stage, or follow it."""
@@ -105,6 +108,10 @@ class PictureCheck:
         """Judge the latest operation, and the caption that explains it together with the cards."""
         copies = followed_copies(scene)
         story = pictured_story(scene, copies)
+        episode = leading_link_episode(scene, current_chapter(scene, 0))
+        if story.caption is not None and episode is not None:
+            yield from self._link_faults(scene, episode, story)
+            return
         if story.caption is not None:
             yield from self._chapter_faults(scene, story.caption)
             return
@@ -123,6 +130,17 @@ class PictureCheck:
             judge = Judge(self.wiretap, since if is_drawn else scene.now - REPORT_US, scene.now)
             yield from self._meaning_faults(caption, meaning, judge)
         yield from self._wording_faults(caption, ())
+
+    def _link_faults(
+        self, scene: Scene, episode: LinkEpisode, story: PicturedStory
+    ) -> Iterator[str]:
+        """Judge the probes and the caption of a cut link or a slow node."""
+        assert story.caption is not None
+        judge = Judge(self.wiretap, episode.began, scene.now)
+        yield from self.mark_faults(list(marks_of(story.steps)), judge, episode.fault.nodes)
+        for meaning in story.caption.meanings:
+            yield from self._meaning_faults(story.caption, meaning, judge)
+        yield from self._wording_faults(story.caption, episode.fault.nodes)
 
     def _chapter_faults(self, scene: Scene, caption: Caption) -> Iterator[str]:
         """Judge a chapter's caption in every frame. Its arrows are those of the stages' pictures."""
@@ -261,6 +279,8 @@ class PictureCheck:
         for name in sorted((*names, *keys), key=len, reverse=True):
             text = re.sub(rf"(?<!\w){re.escape(name)}(?!\w)", "", text)
         for each in meanings:
+            if each.kind == "round trip":
+                text = text.replace(latency(each.count), "")
             named.update(each.nodes, each.targets, [each.about])
             numbers.update(
                 (each.count, each.part), map(len, (each.nodes, each.targets, each.values))

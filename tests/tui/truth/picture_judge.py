@@ -196,6 +196,14 @@ class Judge:
             meaning, lambda *pair: any(m.body.target == meaning.about for m in find(*pair, PingReq))
         )
 
+    def round_trip(self, meaning: Meaning) -> bool:
+        def holds(source: NodeId, prober: NodeId) -> bool:
+            pinged_at = {ping.body.number: ping.at for ping in self.sent(prober, source, Ping)}
+            acks = self.delivered(source, prober, Ack)
+            return any(pinged_at.get(ack.body.number) == ack.at - meaning.count for ack in acks)
+
+        return self.every_pair(meaning, holds)
+
     def opinion(self, meaning: Meaning) -> bool:
         def holds(node: NodeId) -> bool:
             opinions = (pair for each in self.states(node, "opinions") for pair in each.items())
@@ -570,6 +578,7 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "unobserved": Judge.unobserved,
     "unanswered ping": Judge.unanswered_ping,
     "probe request": Judge.probe_request,
+    "round trip": Judge.round_trip,
     "opinion": Judge.opinion,
     "news": Judge.news,
     "denial": Judge.denial,

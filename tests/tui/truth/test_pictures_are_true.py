@@ -42,6 +42,9 @@ def test_every_kind_of_mark_has_a_rule() -> None:
         (("kill n4", 24), "masterless", {"followed copy", "replicas copied", "partitions owned"}),
         (("split n4,n5", 6, "heal", 3), "masterless", {"hints delivered", "comparison"}),
         (("add", 3, "leave n1", 3), "masterless", {"news", "replicas copied", "drain"}),
+        (("cut n1 > n2", 8), "masterless", {"fault", "probe request"}),
+        (("cut n1 n2", 8), "masterless", {"fault", "probe request"}),
+        (("slow n4 500ms", 6), "masterless", {"fault", "round trip"}),
         (("kill n1", 4, "start n1", 2), "majority", {"vote", "master data"}),
     ],
 )

@@ -20,8 +20,11 @@ from tui.explain.caption.values import SPLIT_BRAIN_RULE
 from tui.explain.meaning import Meaning
 from tui.status.health.checks.clients import client_effect
 from tui.status.health.cluster_state import cluster_state
+from tui.status.state.assessment import assess
+from tui.status.state.liveness import are_running
 from tui.status.state.sides import blocked_links
 from tui.view.format import counted, singular_or_plural
+from tui.view.model import ClusterView
 
 DRAIN_RULE: Final = "After a drain, a node can stop safely."
 UNRELIABLE_NETWORK: Final = caption(
@@ -154,27 +157,38 @@ def failed_node(moment: Moment) -> Caption | None:
 
 
 def cut_link(moment: Moment) -> Caption | None:
-    link = next(iter(blocked_links(moment.view)), None)
-    if link is None:
-        return None
-    first = f"Packets from {link[0]} don't reach {link[1]}."
-    return caption(
-        "Indirect probes",
-        "warn",
-        (first, "Indirect probes keep both alive."),
-    ).stating(Meaning("fault", (link[0],), (link[1],), code="cut"))
+    blocked = blocked_links(moment.view)
+    for link in blocked:
+        if are_running(moment.view, link, moment.assessment.now):
+            return cut_caption(*link, is_one_way=link[::-1] not in blocked)
+    return None
+
+
+def cut_caption(sender: NodeId, receiver: NodeId, *, is_one_way: bool) -> Caption:
+    second = "Indirect probes keep both alive."
+    wordings = [(f"No packet passes between {sender} and {receiver}.", second)]
+    if is_one_way:
+        first = f"Packets from {sender} don't reach {receiver}"
+        wordings = [(f"{first}, but the other direction works.", second), (f"{first}.", second)]
+    text = caption("Indirect probes", "warn", *wordings)
+    return text.stating(Meaning("fault", (sender,), (receiver,), code="cut"))
 
 
 def slow_node(moment: Moment) -> Caption | None:
     if not moment.subjects_of("delay", "slow disk"):
         return None
     slow = [name for name in moment.subjects_of("delay", "slow disk") if name in moment.states]
-    if moment.is_masterless:
+    return slow_caption(moment.view, moment.assessment.now, slow)
+
+
+def slow_caption(view: ClusterView, now: int, slow: Sequence[NodeId]) -> Caption:
+    assessment = assess(view, now)
+    if assessment.architecture == "masterless":
         return slow_replica_caption(slow)
     second = "A slow master raises the latency of every request."
     if not slow:
         second = "That raises the latency of every request."
-    elif set(slow).isdisjoint(moment.assessment.masters):
+    elif set(slow).isdisjoint(assessment.masters):
         second = "The requests that it handles have a higher latency."
     return _slow_caption(slow, "latency", second)
 

@@ -24,6 +24,7 @@ from tui.explain.pictures.anti_entropy import repair_caption
 from tui.explain.pictures.hints import follows_mergeable_value, lacked_followed_key
 from tui.explain.pictures.key_repairs import MECHANISMS, key_name, repair_after_return
 from tui.explain.pictures.model import Stage, stage_of
+from tui.explain.pictures.partitions import is_leave
 from tui.explain.pictures.parts import arrival_meaning, values_text
 from tui.explain.pictures.rejoin import return_clause
 from tui.status.state.incident_accounts import IncidentAccount
@@ -89,7 +90,7 @@ def _detection(view: ClusterView, incident: IncidentAccount) -> Caption:
         return split_caption(incident.subjects)
     if incident.is_announced:
         return _brief_stage_caption(view, incident, "dead")
-    first = "The network split." if incident.sides else f"{incident.subject} went silent."
+    first = "The network split." if incident.sides else _silence(incident)
     if is_repeated := is_symptom(view, incident):
         first = "Pings keep going unanswered."
     might_relapse = is_repeated or (is_mere_suspicion(incident) and not incident.ended)
@@ -99,6 +100,15 @@ def _detection(view: ClusterView, incident: IncidentAccount) -> Caption:
     elif incident.false_alarm and not might_relapse:
         text = caption("suspect", "good", ("That was a false alarm.", "A suspect that replies in time stays alive."))  # fmt: skip
     return text.about("unreachable", incident.subjects)
+
+
+def _silence(incident: IncidentAccount) -> str:
+    """Return how a node went silent. Its peers can't distinguish these faults from a crash."""
+    if incident.wiped:
+        return f"{incident.subject} went silent, and its disk was erased."
+    if incident.fault == "pause":
+        return f"{incident.subject} was paused, so it went silent."
+    return f"{incident.subject} went silent."
 
 
 def _rebuild(view: ClusterView, incident: IncidentAccount) -> Caption:
@@ -176,6 +186,12 @@ def _join_or_drain(view: ClusterView, episode: EpisodeId) -> Caption:
     if episode.kind == "drain":
         if not is_masterless:
             return join_or_drain_picture(view, episode, view.followed.key).caption
+        if is_leave(view, episode):
+            sentences = (
+                f"{name} was told to leave.",
+                "It exits after a drain, which moves its replicas.",
+            )
+            return caption("drain", "plain", sentences).about("drain", [name])
         first = f"{name} was told to drain."
         return caption("drain", "plain", (first, DRAIN_RULE)).about("drain", [name])
     term, rule = "gossip", "Such news spreads by gossip."

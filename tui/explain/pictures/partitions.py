@@ -10,6 +10,7 @@ from tui.explain.pictures.masters import master_copy_rows
 from tui.explain.pictures.model import Figure, Stage, StagePicture
 from tui.explain.pictures.parts import (
     DATA,
+    GOSSIP,
     arrows,
     gossip_rows,
     marks,
@@ -24,8 +25,9 @@ from tui.explain.pictures.parts import (
     who,
 )
 from tui.explain.write_steps import Remark, Step
-from tui.view.episodes.model import END, START, Report
+from tui.view.episodes.model import END, START, EpisodeId, Report
 from tui.view.format import counted
+from tui.view.model import ClusterView
 
 
 def replicas(count: int) -> str:
@@ -240,6 +242,15 @@ def _join_caption(stage: Stage, has_copied_master: bool) -> Caption:
     ).stating(copied)  # fmt: skip
 
 
+def is_leave(view: ClusterView, episode_id: EpisodeId) -> bool:
+    """Return whether an episode is a drain after which its node ends its membership."""
+    if episode_id.kind != "drain":
+        return False
+    node, episode = view.nodes.get(episode_id.subject), view.episodes.find(episode_id)
+    is_leaving = node is not None and node.drain is not None and node.drain.leaving
+    return is_leaving or (episode is not None and bool(episode.reports_of("left")))
+
+
 def drain(stage: Stage) -> StagePicture:
     name, departures = stage.subject, stage.reports("left")
     variants = f"{name} gives up its partitions", f"{name} drains"
@@ -260,4 +271,8 @@ def drain(stage: Stage) -> StagePicture:
         during = f"During its drain, {clause}."
         text = caption("drain", "plain", (first, during), (first, second)).stating(*meanings)
     text = text.about("absent" if departures else "drain", [name])
-    return picture(steps, brief or steps[:2], text, _figure(stage, END))
+    # A node that has left has no column, so its peers' marks stand in for its last message.
+    learned = marks("opinion", departures, lambda _: (f"{name} has left", f"{name} left"), GOSSIP)
+    result = learned or drained
+    brief = [*brief, *result] if brief else result or steps[:2]
+    return picture(steps, brief, text, _figure(stage, END))

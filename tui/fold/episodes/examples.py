@@ -51,28 +51,28 @@ def with_indirect_probes(episode: Episode, index_since: IndexSince, now: int) ->
 
 
 def _indirect_probes(index: TraceIndex, miss: Fact, target: NodeId, now: int) -> Iterator[Report]:
-    for request in _messages_after(index, miss, "pingreq"):
-        for arrival in _arrivals(index, request):
+    for request in messages_after(index, miss, "pingreq"):
+        for arrival in arrivals_of(index, request):
             yield Report("asked", miss.node, request.at, arrival.node, target)
-            for ping in _messages_after(index, arrival, "ping"):
+            for ping in messages_after(index, arrival, "ping"):
                 if now - ping.at >= LATE_US // 2 and not _was_answered(index, ping):
                     yield Report("relayed probe", ping.node, ping.at, target)
 
 
-def _messages_after(index: TraceIndex, cause: Fact, kind: str) -> list[Fact]:
+def messages_after(index: TraceIndex, cause: Fact, kind: str) -> list[Fact]:
     effects = index.effects(cause)
     return [e for e in effects if isinstance(e.payload, MessageSent) and e.payload.kind == kind]
 
 
-def _arrivals(index: TraceIndex, sent: Fact) -> list[Fact]:
+def arrivals_of(index: TraceIndex, sent: Fact) -> list[Fact]:
     return [each for each in index.effects(sent) if isinstance(each.payload, MessageReceived)]
 
 
 def _was_answered(index: TraceIndex, ping: Fact) -> bool:
     """Return whether a ping might have got a reply. The reply to a traced ping might be untraced."""
-    for arrival in _arrivals(index, ping):
-        replies = _messages_after(index, arrival, "ack")
-        if not replies or any(_arrivals(index, reply) for reply in replies):
+    for arrival in arrivals_of(index, ping):
+        replies = messages_after(index, arrival, "ack")
+        if not replies or any(arrivals_of(index, reply) for reply in replies):
             return True
     return False
 

@@ -29,6 +29,7 @@ from cluster.values.members import MemberState, NodeId
 from tui.fold.episodes.examples import with_indirect_probes, with_latest_writes
 from tui.fold.episodes.followed_key import awaits_observation, with_observed_copy, with_transfer
 from tui.fold.episodes.late_polls import with_inferred_copies, with_polled_copy, with_write_result
+from tui.fold.episodes.link_faults import updated_link_episodes
 from tui.fold.episodes.reported_key import (
     reported_repairs,
     with_repairs,
@@ -91,11 +92,14 @@ class EpisodeRecorder:
         self._old = log
         self._active = {episode.id: episode for episode in log.active}
         self._packed = log.packed
+        self._links = log.links
 
     def build_log(self) -> EpisodeLog:
         active, old = tuple(self._active.values()), self._old
         is_same = list(map(id, active)) == list(map(id, old.active)) and self._packed is old.packed
-        return old if is_same else EpisodeLog(active, self._packed)
+        if is_same and self._links is old.links:
+            return old
+        return EpisodeLog(active, self._packed, self._links)
 
     def _scopes(self, state: DraftState) -> Iterator[tuple[Episode, Scope]]:
         for episode in list(self._active.values()):
@@ -134,6 +138,12 @@ class EpisodeRecorder:
     def _keep(self, is_kept: Callable[[EpisodeId], bool]) -> None:
         self._active = {key: episode for key, episode in self._active.items() if is_kept(key)}
         self._packed = tuple(each for each in self._packed if is_kept(each.id))
+
+    def follow_link_faults(self, state: DraftState, now: int) -> None:
+        """Give each cut link and each slow node an episode, and look for its example."""
+        faults = state.incident_log.lives.faults
+        if (faults or self._links) and not external_system_info_of(state.nodes):
+            self._links = updated_link_episodes(self._links, faults, state.trace_index, now)
 
     # --- Facts -----------------------------------------------------------------------------------
 
@@ -194,7 +204,7 @@ class EpisodeRecorder:
                 self._active[episode.id] = episode
 
     def _start_join_or_drain(self, state: DraftState, fact: Fact) -> None:
-        new_id = _join_or_drain_in(state, fact)
+        new_id = join_or_drain_in(state, fact)
         if new_id is None or any(each[:2] == new_id[:2] for each in self._active):
             return
         self._keep(lambda each: each.kind not in ("join", "drain"))
@@ -205,6 +215,7 @@ class EpisodeRecorder:
 
     def on_interval(self, state: DraftState, now: int) -> None:
         """Copy the examples from the trace, and compress the episodes that have ended."""
+        self.follow_link_faults(state, now)
         for episode, scope in self._scopes(state):
             if scope.incident is None:
                 episode = _with_end_of_change(episode, state, scope, now)
@@ -365,7 +376,7 @@ def _has_newer_hint(episode: Episode, followed: FollowedKey, scope: Scope) -> bo
     return not scope.incident.removed and any(scope.id.subject in each.hints_for for each in held)
 
 
-def _join_or_drain_in(state: DraftState, fact: Fact) -> EpisodeId | None:
+def join_or_drain_in(state: DraftState, fact: Fact) -> EpisodeId | None:
     """Return the ID of the join or the drain that a fact announces, or None."""
     payload = fact.payload
     if isinstance(payload, DrainProgressed):

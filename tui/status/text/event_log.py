@@ -41,6 +41,10 @@ def fault_fact_text(payload: FaultInjected | FaultHealed) -> str:
             return "network healed"
         participle = FAULTS[payload.kind].ended
         return f"{payload.subject} {participle}" if payload.subject else participle
+    if payload.kind == "cut" and payload.direction != "both" and payload.peers:
+        ends = payload.subject, join_spaced(payload.peers)
+        sender, receiver = ends if payload.direction == "out" else ends[::-1]
+        return f"{sender} to {receiver} cut one way"
     return fault_text(payload.kind, payload.subject, payload.peers)
 
 

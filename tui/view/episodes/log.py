@@ -10,6 +10,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.undecodable import UNDECODABLE
+from tui.view.episodes.link_faults import LinkEpisode
 from tui.view.episodes.model import Episode, EpisodeId
 from tui.view.pack import LEVEL, DamagedError, decompress_bounded
 
@@ -27,6 +28,8 @@ class EpisodeLog(Struct, frozen=True, gc=False):
     active: tuple[Episode, ...] = ()
     """The episodes that can still change."""
     packed: tuple[PackedEpisode, ...] = ()
+    links: tuple[LinkEpisode, ...] = ()
+    """The cut links and the slow nodes, oldest first. Such an episode is dropped when its fault ends."""
 
     @property
     def ids(self) -> list[EpisodeId]:

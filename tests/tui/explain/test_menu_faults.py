@@ -1,0 +1,186 @@
+"""Tests that the Overview and the timeline explain every fault that the action menu offers.
+
+The faults are read from the menu, so these tests also cover a fault that is added to it later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+import pytest
+from msgspec import msgpack
+from msgspec.structs import replace
+
+from cluster.sim.interactive.commands import ObserveKey
+from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.fault_actions import FaultAction, parse_fault
+from cluster.values.members import NodeId
+from tests.tui.dashboard.simulated_user import simulated_user
+from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.truth.controlled_run import ControlledRun
+from tui.commands import PressKey, parse_command
+from tui.explain.followed import followed_copies
+from tui.explain.pictured_story import PicturedStory, pictured_story
+from tui.offers.available import available_offers, submenu_offers
+from tui.offers.model import OpenSubmenu
+from tui.recording.rec_format import encode_view
+from tui.scene import Scene
+from tui.screens.registry import paint_screen
+from tui.view.model import ClusterView
+
+NODE: Final = NodeId("n4")
+WATCHED_S: Final = 14
+
+
+class Outcome(NamedTuple):
+    """What the dashboard showed after one fault."""
+
+    fault: FaultAction
+    marks: list[str]
+    stories: list[PicturedStory]
+    """The Overview's picture in each second."""
+    overview: str
+    """The screen at the end, in 80 columns."""
+    owners: tuple[tuple[NodeId, ...], ...]
+    """The replicas of each partition before the fault, according to the simulator."""
+
+
+def busy_cluster() -> SimulatedCluster:
+    """Return a cluster whose only requests are those of other clients."""
+    options = {"answers_per_s": 12, "background_writes": False}
+    return SimulatedCluster(profile="interactive", partitions=16, **options)
+
+
+def story_of(scene: Scene) -> PicturedStory:
+    return pictured_story(scene, followed_copies(scene))
+
+
+def offered_faults(scene: Scene) -> Iterator[FaultAction]:
+    offers = available_offers(scene, "overview")
+    for offer in tuple(offers):
+        if isinstance(offer.command, OpenSubmenu) and offer.command.name != "experiments":
+            offers += submenu_offers(scene, offer.command.name)
+    for offer in offers:
+        if isinstance(offer.command, FaultAction):
+            yield offer.command
+        elif offer.command == PressKey("add"):
+            yield FaultAction("add")
+
+
+def watch(fault: FaultAction) -> Outcome:
+    cluster = busy_cluster()
+    owners = cluster.session.simulation.world.host(NODE).node.placement.ring.owners
+    cluster.send(fault)
+    stories = [story_of(cluster.run(1).scene) for _ in range(WATCHED_S)]
+    marks = [mark.label for mark in cluster.view.marks if mark.kind == "fault"]
+    overview = "\n".join(paint_screen("overview", cluster.scene, 80, 24).lines())
+    return Outcome(fault, marks, stories, overview, owners)
+
+
+@pytest.fixture(scope="module")
+def outcomes() -> list[Outcome]:
+    """Inject one fault of each kind that the menu offers, each into a new cluster."""
+    faults: dict[tuple[str, bool], FaultAction] = {}
+    for fault in offered_faults(replace(busy_cluster().scene, selected=NODE)):
+        faults[fault.order, fault.one_way] = fault
+    assert faults.keys() >= {("stop", False), ("leave", False), ("slow", False), ("cut", True)}
+    return [watch(fault) for fault in faults.values()]
+
+
+def test_each_fault_has_a_mark_of_its_own(outcomes: list[Outcome]) -> None:
+    faults_by_label: dict[str, str] = {}
+    for each in outcomes:
+        text = each.fault.text
+        assert len(each.marks) == (2 if each.fault.order == "wipe" else 1), (
+            text
+        )  # A wipe also kills.
+        assert faults_by_label.setdefault(each.marks[-1], text) == text
+
+
+def test_each_fault_has_a_picture_of_its_own(outcomes: list[Outcome]) -> None:
+    faults_by_picture: dict[object, str] = {}
+    for each in outcomes:
+        story = each.stories[2]
+        assert story.caption is not None, each.fault.text
+        assert story.steps, each.fault.text
+        picture = story.titles, story.caption.wordings
+        assert faults_by_picture.setdefault(picture, each.fault.text) == each.fault.text
+
+
+def test_overview_draws_only_requests_that_meet_the_fault(outcomes: list[Outcome]) -> None:
+    for each in outcomes:
+        if not each.fault.nodes:
+            continue  # An added node is an ordinary member after its join.
+        for story in each.stories:
+            assert story.caption is not None or story.drawn is not None, each.fault.text
+            if story.drawn is not None:
+                involved = {*each.owners[story.drawn.partition], *story.nodes}
+                assert involved.intersection(each.fault.nodes), each.fault.text
+
+
+@pytest.mark.wording
+def test_no_fault_leaves_the_claim_that_nothing_has_failed(outcomes: list[Outcome]) -> None:
+    claims = [each.fault.order for each in outcomes if "Nothing has failed" in each.overview]
+    assert claims == ["add"]
+
+
+@pytest.mark.parametrize(
+    ("fault", "repair"),
+    [("cut n1 > n2", "heal"), ("slow n4 50ms", "slow n4 nothing"), ("drain n4", "undrain n4")],
+)
+def test_requests_return_after_the_repair(fault: str, repair: str) -> None:
+    cluster = busy_cluster().run(fault, 3)
+    assert not story_of(cluster.scene).has_client
+    cluster.run(repair)
+    assert any(story_of(cluster.run(1).scene).has_client for _ in range(WATCHED_S))
+
+
+@pytest.mark.parametrize("fault", ["leave n2", "cut n1 > n2"])
+def test_request_of_the_user_replaces_the_picture_of_a_fault(fault: str) -> None:
+    run = ControlledRun().run(fault, 2)
+    run.dashboard.keys.track_key("alice")
+    run.send(ObserveKey("alice"))
+    assert not story_of(run.run(1).scene).has_client
+    run.send(ManualRequest(1, "put", NodeId("n1"), b"alice", b"one"))
+    assert story_of(run.run(1).scene).has_client
+
+
+@pytest.mark.slow
+async def test_departure_stays_below_the_guide_strip_while_other_clients_write() -> None:
+    async with simulated_user() as user:
+        await user.inject("leave n2", seconds=1)
+        for _ in range(WATCHED_S):
+            await user.wait(1)
+            scene = user.app.displayed_scene()
+            assert scene.narration is not None
+            assert not story_of(scene).has_client
+
+
+def test_picture_of_a_cut_is_stored_with_the_view() -> None:
+    view = busy_cluster().run("cut n1 > n2", 8).view
+    assert view.episodes.links[0].messages
+    assert msgpack.decode(encode_view(view), type=ClusterView).episodes.links == view.episodes.links
+
+
+@pytest.mark.parametrize("command", ["kill", "stop", "leave"])
+def test_menu_offers_no_link_fault_of_an_exited_node(command: str) -> None:
+    cluster = busy_cluster().run(f"{command} {NODE}", 3)
+    for selected in (NODE, NodeId("n1")):
+        faults = offered_faults(replace(cluster.scene, selected=selected))
+        assert {fault.order for fault in faults if fault.nodes[-1:] == (NODE,)} <= {"start", "wipe"}
+
+
+def test_cut_to_a_node_that_has_left_is_refused() -> None:
+    cluster = busy_cluster().run("leave n2", 3)
+    assert cluster.respond_to(parse_fault("cut n1 > n2")).refused
+    assert not cluster.session.simulation.world.network.is_cut("n1", "n2")
+
+
+def test_stop_at_the_prompt_keeps_the_node_a_member() -> None:
+    cluster = busy_cluster()
+    cluster.send(parse_command(f"stop {NODE}", cluster.view))
+    cluster.run(2)
+    assert not cluster.session.simulation.world.host(NODE).running
+    assert cluster.view.incidents[-1].is_announced
+    assert NODE in cluster.session.simulation.world.host("n1").node.placement.ring.members

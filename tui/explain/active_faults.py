@@ -1,0 +1,86 @@
+"""Decides which injected faults the Overview has to explain, and which requests they affect.
+
+While such a fault is active, the Overview draws the fault's own picture, a request that met the fault,
+or the user's own request. A node that the cluster has removed and replaced is no longer such a fault.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.facts import OperationStarted
+from cluster.values.members import NodeId
+from tui.explain.chapters import Chapter, held_until
+from tui.scene import Scene
+from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
+from tui.status.state.liveness import are_running
+from tui.status.stories.story import CausalTrace
+from tui.view.episodes.link_faults import LinkEpisode
+from tui.view.model import ClusterView, TimelineMark
+
+_NODE_FAULTS: Final = ("kill", "stop", "pause", "wipe", "isolate", "partition")
+"""The injected faults that open an incident."""
+
+
+def standing_departure(view: ClusterView) -> TimelineMark | None:
+    """Return the mark of a drain or a leave, unless another fault, change or repair has followed."""
+    marks = (mark for mark in reversed(view.marks) if mark.kind in ("fault", "heal"))
+    latest = next(marks, None)
+    return latest if latest is not None and latest.change in ("drain", "leave") else None
+
+
+def is_unrelated(scene: Scene, trace: CausalTrace) -> bool:
+    """Return whether a fault is active, and a traced request or exchange would distract from it."""
+    if scene.shows_experiment or trace.subject == "accusation":
+        return False  # Each step of the guided demo chooses its own write.
+    view = scene.view
+    incidents = [
+        each
+        for each in unresolved_incidents(view, scene.now)
+        if each.fault in _NODE_FAULTS and not (each.removed or each.stage("back").began)
+    ]
+    if not incidents:
+        return standing_departure(view) is not None
+    nodes = _nodes_of(trace)
+    return not any(_affects(incident, nodes) for incident in incidents)
+
+
+def _nodes_of(trace: CausalTrace) -> set[NodeId]:
+    """Return the nodes that took part in a request, and the replicas that should have done so."""
+    nodes = set(trace.participants)
+    for step in trace.steps:
+        if isinstance(step.fact.payload, OperationStarted):
+            nodes.update(step.fact.payload.owners)
+    return nodes
+
+
+def _affects(incident: IncidentAccount, nodes: set[NodeId]) -> bool:
+    if incident.sides:
+        return sum(not nodes.isdisjoint(side) for side in incident.sides) > 1
+    return incident.subject in nodes
+
+
+def leading_link_episode(scene: Scene, chapter: Chapter | None) -> LinkEpisode | None:
+    """Return the latest cut or delay among running nodes, unless `chapter` has more urgent news."""
+    view = scene.view
+    episodes = [
+        each for each in view.episodes.links if are_running(view, each.fault.nodes, scene.now)
+    ]
+    if not episodes:
+        return None
+    has_slow_node = any(each.fault.kind == "delay" for each in episodes)
+    if chapter is None or (has_slow_node and _is_caused_by_delay(scene, chapter)):
+        return episodes[-1]
+    if isinstance(chapter.source, IncidentAccount):
+        is_active = chapter.source in unresolved_incidents(view, scene.now)
+    else:
+        is_active = standing_departure(view) is not None
+    return None if is_active or scene.now <= held_until(scene, chapter) else episodes[-1]
+
+
+def _is_caused_by_delay(scene: Scene, chapter: Chapter) -> bool:
+    """A slow node is suspected again and again, and it suspects healthy peers itself."""
+    incident = chapter.source
+    if not isinstance(incident, IncidentAccount) or incident.fault not in ("", "delay"):
+        return False
+    return not incident.is_network_wide and are_running(scene.view, incident.subjects, scene.now)
