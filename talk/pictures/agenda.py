@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.large.tiles import paint_centred, paint_tile, supports_half_blocks
 from tui.view.text_width import text_width
 
 

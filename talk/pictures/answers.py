@@ -8,11 +8,11 @@ from typing import Final, NamedTuple
 from cluster.analysis.availability import OUTAGE_BOUND_US
 from cluster.config import SECOND
 from cluster.facts import WorkloadCounted
-from talk.pictures.big_font import render_large_text
-from talk.pictures.tiles import paint_centred, paint_legend
+from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
+from tui.screens.large.tiles import paint_centred, paint_legend
 from tui.status.state.incident_accounts import incident_accounts
 from tui.view.format import counted
 

@@ -17,13 +17,6 @@ from talk.pictures.bars import PICTURE_MIN
 from talk.pictures.schematics import final_design
 from talk.pictures.schematics.node_row import Content, NodeRow, paint_node_row
 from talk.pictures.schematics.partial_view import paint_partial_view
-from talk.pictures.tiles import (
-    MASTER_FILL,
-    paint_centred,
-    paint_outline,
-    paint_tile,
-    supports_half_blocks,
-)
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram
 from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import Frame
@@ -32,6 +25,13 @@ from tui.draw.panel import Box
 from tui.draw.ring_band import Arc, ReplicaMark, RingSegment
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.large.tiles import (
+    MASTER_FILL,
+    paint_centred,
+    paint_outline,
+    paint_tile,
+    supports_half_blocks,
+)
 
 DiagramCaption = str
 STRIP: Final = {

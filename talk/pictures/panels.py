@@ -8,7 +8,6 @@ from typing import Final
 
 from talk.pictures.answers import paint_workload_totals
 from talk.pictures.nodes import has_master
-from talk.pictures.tiles import paint_centred
 from talk.pictures.views.clients import paint_client_lanes
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
@@ -21,6 +20,7 @@ from tui.explain.ring_state import highlighted_key_location
 from tui.explain.stages import displayed_incident
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.large.tiles import paint_centred
 from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lifelines, paint_diagram
 from tui.screens.panels.clients import paint_clients_panel
 from tui.screens.panels.cluster_picture.panel import (

@@ -72,7 +72,7 @@ def text_picture(stage: SlideScene) -> TextPicture | None:
     stage = replace(stage, scene=replace(stage.scene, colour=False, exported=True, glyphs="block"))
     size = ROOMS_SIZE if view == "rooms" else SIZE
     # Without the large font, every painter falls back to text that can be searched and read aloud.
-    with patch.dict("talk.pictures.big_font._LETTERS", clear=True):
+    with patch.dict("tui.draw.big_font._LETTERS", clear=True):
         frame = render_slide_diagram(stage, without_figures(diagram), *size)
     lines = frame.lines()
     if diagram.subject != "partial-views":  # Its vertical links consist only of such rows.

@@ -14,10 +14,10 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
+from tui.screens.large.tiles import paint_centred, paint_tile, supports_half_blocks
 
 DIMMED: Final = "bar.bg"
 ARROW_ROWS: Final = 2

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from talk.pictures.tiles import paint_tile, supports_half_blocks
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.scene import Scene
+from tui.screens.large.tiles import paint_tile, supports_half_blocks
 
 _NAMES: Final = (
     ("n617", "n240", "n512", "n733"),

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.values.members import MemberState, NodeId
-from talk.pictures.tiles import paint_tile, supports_half_blocks
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.large.tiles import paint_tile, supports_half_blocks
 from tui.status.state.incident_accounts import incident_accounts
 
 _FILLS: Final = {

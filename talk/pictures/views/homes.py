@@ -12,7 +12,6 @@ from cluster.store.ring import rendezvous_score_percent
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from talk.deck.vocabulary import WHEEL_SLICES_MAX
-from talk.pictures.tiles import paint_centred, paint_outline, paint_tile, supports_half_blocks
 from talk.pictures.views.wheel import (
     BRIGHT,
     PLAIN,
@@ -27,6 +26,7 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.explain.ring_state import ring_state
 from tui.scene import Scene
+from tui.screens.large.tiles import paint_centred, paint_outline, paint_tile, supports_half_blocks
 
 SCORES_WIDTH_MIN: Final = 34
 POINTER_WIDTH: Final = 4

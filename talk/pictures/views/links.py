@@ -6,12 +6,12 @@ from itertools import combinations
 from typing import Final
 
 from cluster.values.members import MemberState, NodeId
-from talk.pictures.big_font import render_large_text
-from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
+from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.large.tiles import paint_centred, paint_tile, supports_half_blocks
 from tui.view.model import ClusterView
 
 NODE_WIDTH: Final = 14

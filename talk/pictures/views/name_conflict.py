@@ -11,14 +11,13 @@ from msgspec.structs import replace
 from cluster.values.members import NodeId
 from cluster.values.process_messages import ProcessMessage
 from talk.pictures.bars import Bar
-from talk.pictures.big_font import render_large_text
-from talk.pictures.story.split import paint_healed_wall
-from talk.pictures.tiles import paint_tile, supports_half_blocks
-from talk.pictures.views.copies import paint_wall
 from talk.pictures.views.sequence import ROOMY_HEIGHT, paint_large_sequence
+from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.scene import Scene
+from tui.screens.large.tiles import paint_tile, supports_half_blocks
+from tui.screens.large.walls import paint_healed_wall, paint_wall
 from tui.status.stories.process_rows import message_row, note_row
 from tui.status.stories.sequence import SequenceDiagram, SequenceRow
 from tui.view.application import TrackedMessage

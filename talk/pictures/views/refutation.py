@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
-from talk.pictures.tiles import FILLS, paint_centred, paint_tile, supports_half_blocks
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
+from tui.screens.large.tiles import FILLS, paint_centred, paint_tile, supports_half_blocks
 
 COLUMN_WIDTH_MAX: Final = 27
 ARROW_WIDTH: Final = 6

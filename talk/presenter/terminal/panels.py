@@ -8,7 +8,6 @@ from typing import Final
 from msgspec import Struct
 
 from talk.deck.notes import split_speech_and_key_presses
-from talk.pictures.tiles import TextAndStyle
 from talk.presenter.key_presses import KEY_ROLE, wrap_note
 from talk.presenter.model import (
     CueStepLine,
@@ -23,6 +22,7 @@ from talk.stage.claims import ASCII_MARKS, MARKS, ROLES
 from tui.draw.frame import Frame, NextRow, StyledText
 from tui.draw.panel import fit
 from tui.glyphs import GlyphSet
+from tui.screens.large.tiles import TextAndStyle
 from tui.screens.panels.wrapping import wrap
 from tui.view.format import counted, format_stopwatch
 from tui.view.text_width import pad_to_width, text_width

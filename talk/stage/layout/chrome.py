@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from talk.deck.model import Slide, StyledRun
 from talk.pictures.slide import BEAM_LABEL, MODEL_LABEL, is_replay
-from talk.pictures.tiles import paint_centred, supports_half_blocks
 from talk.stage.layout.lines import (
     SUBTITLE_INKS,
     TITLE_INKS,
@@ -23,6 +22,7 @@ from talk.stage.layout.lines import (
 from talk.stage.layout.scene import SlideScene
 from tui.draw.frame import Frame, NextColumn, NextRow, StyledText
 from tui.draw.panel import Box, first_fitting, fit
+from tui.screens.large.tiles import paint_centred, supports_half_blocks
 from tui.screens.panels.wrapping import SpanCursor
 from tui.view.format import format_stopwatch
 from tui.view.text_width import text_width

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from talk.pictures.big_font import render_large_text
+from tui.draw.big_font import render_large_text
 
 TITLE = "The Road to a Masterless Multi-node Distributed System"
 

@@ -12,10 +12,10 @@ from msgspec.structs import replace
 
 from cluster.experiments.pairs.model import PAIRS, ExperimentRecord, Metric, run_experiment
 from talk.deck.model import Diagram
-from talk.pictures.big_font import render_large_text
 from talk.pictures.pair import paint_experiment
 from talk.pictures.slide import DiagramData, render_diagram
 from tests.tui.picture import assert_golden, assert_known_roles
+from tui.draw.big_font import render_large_text
 from tui.draw.pair_picture import comparable_metrics, unpaired_metrics
 from tui.scene import Scene
 from tui.view.model import ClusterView

@@ -8,8 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts import WorkloadCounted
-from talk.pictures.big_font import render_large_text
 from talk.pictures.phone import CHOICES, GOT_IT, WORD, paint_quiz_player_phone
+from tui.draw.big_font import render_large_text
 
 
 @pytest.mark.parametrize(("width", "height"), [(114, 28), (74, 18)])

@@ -12,11 +12,11 @@ from talk.deck.model import DeckError, Diagram
 from talk.deck.vocabulary import STOPS
 from talk.pictures.bars import parse_bars
 from talk.pictures.slide import DiagramData, data_source_label, render_diagram
-from talk.pictures.tiles import MASTER_FILL
 from tests.talk.deck.writing import fenced, read
 from tests.tui.picture import assert_known_roles
 from tui.draw.frame import Frame, style_by_id
 from tui.scene import Scene
+from tui.screens.large.tiles import MASTER_FILL
 from tui.view.model import ClusterView
 
 PARTS = ("Basis", "Start", "Challenges", "Evolution", "Today", "Next", "Questions")

@@ -1,4 +1,4 @@
-"""Filled tiles, frames and centred text, from which the diagrams of the talk are built."""
+"""Filled tiles, frames and centred text, from which the large pictures are built."""
 
 from __future__ import annotations
 

@@ -5,16 +5,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from talk.pictures.story.steps import DIM
-from talk.pictures.tiles import paint_centred, paint_tile, supports_half_blocks
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
 from tui.explain.write_steps import Step, most_important
 from tui.scene import Scene
+from tui.screens.large.tiles import paint_centred, paint_tile, supports_half_blocks
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.lifelines import paint_steps
 from tui.screens.overview.step_labels import Span, remark_label, spans_of
 
+DIM: Final = "muted"
+"""The role of a step that isn't the focus."""
 _HEAD: Final = ("█▄ ", "███", "█▀ ")
 _CROSS: Final = ("▀▄ ▄▀", "  █  ", "▄▀ ▀▄")
 _WIDE_ROWS: Final = 3
