@@ -85,6 +85,8 @@ class Selection(Struct, frozen=True):
     """The stage that is selected on the Recovery tab."""
     diagnosis: bool = False
     """Whether the sheet with the whole diagnosis is open."""
+    is_enlarged: bool = False
+    """Whether the Overview shows the followed key's large picture."""
 
     @property
     def has_text_sheet(self) -> bool:
@@ -96,6 +98,9 @@ def apply_shortcut(selection: Selection, action: Action, view: ClusterView, now:
     """Return the navigation state that results from a keyboard shortcut. Unrelated shortcuts leave
     the state unchanged.
     """
+    if action == "enlarge":
+        is_enlarged = selection.screen != "overview" or not selection.is_enlarged
+        return apply_shortcut(replace(selection, is_enlarged=is_enlarged), "overview", view, now)
     if (moved := _apply_application_shortcut(selection, action, view, now)) is not None:
         return moved
     return _apply_general_shortcut(selection, action, view, now)
@@ -314,7 +319,7 @@ def _open_applications_screen(selection: Selection, view: ClusterView) -> Select
 
 def _selection_after_escape(selection: Selection) -> Selection:
     """Handle the Escape key. Each press closes the first of these that is open: the help, the
-    filter, a detail screen, the selection.
+    filter, a detail screen, the selection, the large picture.
     """
     if selection.has_text_sheet:
         return replace(selection, help=False, diagnosis=False, scroll=0)
@@ -336,6 +341,8 @@ def _selection_after_escape(selection: Selection) -> Selection:
         return replace(selection, plot=None)
     if selection.selected is not None:
         return replace(selection, selected=None)
+    if selection.screen == "overview":
+        return replace(selection, is_enlarged=False)
     return replace(selection, screen="overview")
 
 

@@ -34,9 +34,11 @@ from tui.keys import (
 )
 from tui.names import SCREEN_TITLES, Action
 from tui.recording.playback import PlaybackCommand
+from tui.scene import can_enlarge
 from tui.status.state.system import engine_info
 
 NOTHING_TO_COPY: Final = "Nothing is selected. Press ↓ to select a node."
+NO_LARGE_PICTURE: Final = "The large picture needs the dashboard of a masterless cluster."
 MOVES: Final[dict[Action, PlaybackCommand]] = {move: move for move in get_args(PlaybackCommand)}
 """The actions that move the playback position."""
 
@@ -141,6 +143,9 @@ class Shortcuts:
         screen = None if self.state.selection.log else self.state.selection.screen
         if action == "log" and self.options().read_log is None:
             self.state.show_notice("Logs are available only for the nodes of the mix command.")
+            return
+        if action == "enlarge" and not can_enlarge(self.host.displayed_scene()):
+            self.state.show_notice(NO_LARGE_PICTURE)
             return
         if screen == "key" and action in ("next_node", "previous_node"):
             if key := self.keys.inspector.adjacent_key(1 if action == "next_node" else -1):

@@ -16,6 +16,8 @@ from tests.tui.truth.curious_user import SteppedSource
 from tui.app import DEFAULT_APPEARANCE, attach_simulation, sim_dashboard_options
 from tui.dashboard.app import MasterlessApp
 
+FIVE_NODES = Setup(1, 5, rooms=0, answers_per_s=4, profile="interactive", partitions=8)
+
 
 @dataclass
 class SimulatedUser:
@@ -51,8 +53,9 @@ class SimulatedUser:
 
 
 @asynccontextmanager
-async def simulated_user(size: tuple[int, int] = (80, 24)) -> AsyncIterator[SimulatedUser]:
-    setup = Setup(1, 5, rooms=0, answers_per_s=4, profile="interactive", partitions=8)
+async def simulated_user(
+    size: tuple[int, int] = (80, 24), setup: Setup = FIVE_NODES
+) -> AsyncIterator[SimulatedUser]:
     source = SteppedSource(setup)
     options = sim_dashboard_options(source, DEFAULT_APPEARANCE, None)
     app = MasterlessApp(source.begin, options, now=lambda _: source.now, environ=COLOUR)

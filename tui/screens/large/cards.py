@@ -13,9 +13,8 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.large.tiles import MASTER_FILL, paint_tile, supports_half_blocks
 
-BODY_ROWS: Final = (8, 5, 4, 2)
-"""The heights of a card's value and note that suit the sizes of the large font."""
 BODY: Final = CellStyle("muted", "bar.bg")
+DOWN: Final = CellStyle("bad", "bad.bg", bold=True)
 
 
 class CardBody(NamedTuple):
@@ -23,6 +22,8 @@ class CardBody(NamedTuple):
     note: str = ""
     style: CellStyle = BODY
     brief_note: str = ""
+    stored: tuple[str, ...] = ()
+    """The stored values that `value` joins. Empty if `value` is a remark, such as "no value"."""
 
 
 def paint_crown(frame: Frame, scene: Scene, row: Box) -> None:
@@ -34,13 +35,31 @@ def paint_body(frame: Frame, scene: Scene, name: NodeId, body: CardBody, box: Bo
     area, note = box.split_bottom(1)
     text = first_fitting([body.note], box.width) or fit(body.brief_note or body.note, box.width)
     paint_centred(frame, note, text, body.style)
-    # The large font has only capitals, so it would misrepresent any other value.
-    is_large = body.value.isupper() and supports_half_blocks(scene)
-    letters = render_large_text(body.value, area.width, 2 * area.height) if is_large else None
-    if letters is None or len(letters) > area.height:
-        paint_centred(frame, area if body.note else box, fit(body.value, box.width), body.style)
-        return
     paint_centred(frame, area, "", body.style)
-    frame.add_alt_text(f"{name} {body.value}")
-    for y, row in enumerate(letters, area.y + (area.height - len(letters) + 1) // 2):
-        frame.text(area.x, y, row.center(area.width), body.style.fg, bg=body.style.bg)
+    # The large font has only capitals, so any other value needs its exact spelling below it.
+    is_exact = body.value == body.value.upper()
+    large, spelling = area.split_bottom(0 if is_exact else 1)
+    if (is_exact or body.stored) and (letters := _large_letters(scene, body.value, large)):
+        frame.add_alt_text(f"{name} {body.value}")
+        for y, row in enumerate(letters, large.y + (large.height - len(letters) + 1) // 2):
+            frame.text(area.x, y, row.center(area.width), body.style.fg, bg=body.style.bg)
+        if not is_exact:
+            paint_centred(frame, spelling, body.value, body.style)
+    elif len(body.stored) > 1:
+        _paint_siblings(frame, body, area)
+    else:
+        paint_centred(frame, area if body.note else box, fit(body.value, box.width), body.style)
+
+
+def _large_letters(scene: Scene, text: str, box: Box) -> list[str]:
+    """Return the rows of a text in the large font, or no rows if they don't fit."""
+    if not supports_half_blocks(scene):
+        return []
+    letters = render_large_text(text, box.width, 2 * box.height) or []
+    return letters if len(letters) <= box.height else []
+
+
+def _paint_siblings(frame: Frame, body: CardBody, box: Box) -> None:
+    lines = body.stored if len(body.stored) <= box.height else (f"{len(body.stored)} values",)
+    for y, line in enumerate(lines, box.y + (box.height - len(lines) + 1) // 2):
+        paint_centred(frame, box._replace(y=y, height=1), fit(line, box.width), body.style)

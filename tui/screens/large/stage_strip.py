@@ -5,10 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
+from cluster.analysis.incidents.model import IncidentStage, StageName
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
+from tui.explain.stages import current_stage_index, stage_state, stage_titles
 from tui.scene import Scene
 from tui.screens.large.tiles import paint_centred, paint_tile, supports_half_blocks
+from tui.status.details.incident_stages import incident_stages
+from tui.status.state.incident_accounts import IncidentAccount
 
 PADDING_MAX: Final = 24
 """Maximum columns around a tile's title, including the gap to the next tile."""
@@ -22,6 +26,19 @@ _FILL_AND_TEXT: Final[dict[TileState, tuple[str, str]]] = {
     "later": ("bar.bg", "faint"),
     "failed": ("bad", "badge"),
 }
+_TILE_STAGES: Final[tuple[tuple[StageName, ...], ...]] = (
+    ("silent", "suspected", "dead"),
+    ("promoted",),
+    ("hints",),
+    ("rebuilt",),
+    ("back",),
+    ("returned",),
+    ("trees clean",),
+    ("one view",),
+)
+"""The stages that share a tile."""
+_BRIEF_STAGES: Final[tuple[StageName, ...]] = ("silent", "back", "one view")
+"""The stages that are named only while they are in focus, because the strip has no room for all."""
 
 
 class StageTile(NamedTuple):
@@ -51,3 +68,40 @@ def paint_stage_strip(frame: Frame, scene: Scene, box: Box, tiles: Sequence[Stag
             role = "title" if is_current else "muted"
             paint_centred(frame, area, area.bottom, figure, role, bold=is_current)
         x = area.right + gap
+
+
+def incident_tiles(
+    scene: Scene, incident: IncidentAccount, pictured: StageName | None
+) -> list[StageTile]:
+    """Return a tile for each main stage of an incident. The current tile has the `pictured` stage,
+    or else the stage at which the recovery is.
+    """
+    stages = incident_stages(scene.view, scene.now, incident)
+    if pictured is None and not incident.ended:
+        pictured = stages[current_stage_index(stages)].name
+    titles = dict(zip(stages, stage_titles(scene, stages, incident), strict=True))
+    tiles: list[StageTile] = []
+    for names in _TILE_STAGES:
+        own = [each for each in stages if each.name in names and _has_tile(each, pictured)]
+        if own:
+            title = " › ".join(titles[stage] for stage in own)
+            is_current = pictured in names and any(stage.began for stage in own)
+            tiles.append(StageTile(title, _tile_state(own, is_current=is_current)))
+    return tiles
+
+
+def _has_tile(stage: IncidentStage, pictured: StageName | None) -> bool:
+    if stage.name in _BRIEF_STAGES:
+        return stage.name == pictured and bool(stage.began)
+    if stage.name == "rebuilt" and not stage.began:
+        return False  # Most nodes return before they are removed from the ring.
+    return stage.name == pictured or not stage.skipped
+
+
+def _tile_state(stages: Sequence[IncidentStage], *, is_current: bool) -> TileState:
+    states = {stage_state(stage) for stage in stages}
+    if "failed" in states:
+        return "failed"
+    if is_current:
+        return "current"
+    return "earlier" if any(stage.began for stage in stages) else "later"

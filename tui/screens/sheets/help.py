@@ -12,7 +12,7 @@ from tui.draw.frame import Frame, StyledText
 from tui.glyphs import SETS, Glyphs
 from tui.keys import KEYS, PROGRAM, Key, controls_simulation, format_keys, help_text, is_supported
 from tui.names import TAB_DIGITS, Action, ScreenName
-from tui.scene import Scene, has_stage_pictures
+from tui.scene import Scene, has_stage_pictures, shows_large_picture
 from tui.screens.chrome.footer import format_key_label
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.tabs import screen_titles
@@ -62,6 +62,10 @@ _ABOUT_APPLICATION: Final = (
     "The messages between your nodes: one process's story, and a table that ranks all traffic. The "
     "left and right arrows follow another name, and / filters. Messages within one node aren't visible."
 )
+_ABOUT_LARGE_PICTURE: Final = (
+    "The followed key on each node, above the messages of its latest request or of the recovery. A "
+    "short value has large letters."
+)
 _TRACE_ACTIONS: Final[tuple[Action, ...]] = ("gossip", "older", "newer", "zoom", "turn", "only")
 """The shortcuts of the Messages tab that have no effect on an application's messages."""
 _ABOUT_STEP_MODE: Final = (
@@ -77,11 +81,12 @@ _REPLACED_IN_STEP_MODE: Final[tuple[Action, ...]] = (
 """The shortcuts of the Messages tab that have another effect, or none, in step mode."""
 _CONDITIONAL: Final[tuple[Action, ...]] = (
     "applications", "write", "next_ring", "step_mode", "drop", "hold", "log", "talk", "turn",
+    "enlarge",
 )  # fmt: skip
 """The shortcuts that are listed only while they have an effect."""
 FIRST: Final[tuple[Action, ...]] = (
     "next_node", "node", "write", "kill", "start", "talk", "undo", "replay", "explain", "freeze",
-    "back",
+    "enlarge", "back",
 )  # fmt: skip
 """The actions that are listed first."""
 COMMAND: Final = 24
@@ -149,6 +154,8 @@ def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText
     about = _ABOUT if engine_info(scene.view) is None else _ABOUT | _ABOUT_EXTERNAL
     if scene.view.application.has_traffic:
         about = about | {"messages": _ABOUT_APPLICATION}
+    if shows_large_picture(scene, screen):
+        about = about | {"overview": _ABOUT_LARGE_PICTURE}
     if scene.stepping is not None:
         about = about | {"messages": _ABOUT_STEP_MODE}
     symbols = _state_legend_lines(

@@ -1,0 +1,87 @@
+"""Chooses what each card of the enlarged Overview shows: the node's faults, and its copy of the key."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.values.faults import FaultKind
+from cluster.values.members import NodeId
+from tui.draw.frame import Frame
+from tui.draw.node_box import value_style
+from tui.draw.panel import Box, first_fitting
+from tui.explain.followed import followed_copies
+from tui.scene import Scene
+from tui.screens.large.cards import BODY, DOWN, CardBody, paint_body, paint_crown
+from tui.screens.large.tiles import paint_tile
+from tui.screens.overview.cards import card_labels, paint_cards
+from tui.screens.overview.columns import Column, ColumnLayout
+from tui.screens.overview.figures import CUTS_ROW
+from tui.screens.overview.pictured_nodes import present_nodes
+from tui.screens.panels.cluster_picture.values import stored_value
+from tui.status.details.key_copies import NO_COPIES, NodeCopy
+from tui.status.details.short_values import shortened
+from tui.status.state.liveness import has_exited
+
+_FAULT_LABELS: Final[dict[FaultKind, tuple[str, ...]]] = {
+    "delay": ("slowed down", "slow"),
+    "loss": ("loses packets", "lossy"),
+}
+"""The labels of the faults that a node's state and the wall don't show, longest first."""
+
+
+def paint_key_cards(frame: Frame, scene: Scene, layout: ColumnLayout, box: Box) -> None:
+    header, bodies = box.split_top(len(card_labels(scene, NO_COPIES, 0)))
+    paint_cards(frame, scene, layout, NO_COPIES, header)
+    nodes = present_nodes(scene)
+    for column in layout.columns:
+        name, area = column.nodes[0], bodies._replace(x=column.x, width=column.width)
+        if column.counts_others:
+            paint_body(frame, scene, name, _hidden_body(scene, column), area)
+            continue
+        frame.add_hitbox(*area, name)
+        if nodes.role_of(scene, name) == "master":
+            paint_crown(frame, scene, area._replace(y=header.bottom - 1, height=1))
+        if label := first_fitting(_fault_labels(scene, column), area.width):
+            band, area = area.split_top(1)
+            paint_tile(frame, band, [label], "warn", half_blocks=False)
+        paint_body(frame, scene, name, _node_body(scene, name, area.width), area)
+
+
+def _fault_labels(scene: Scene, column: Column) -> tuple[str, ...]:
+    """Return the variants of a label for the node's cut links, or else for its latest other fault."""
+    peers, _ = CUTS_ROW.cell(scene, column)
+    if any(peers):
+        return *(f"{CUTS_ROW.label} {text}" for text in peers), f"cut {peers[0]}", "cut"
+    for fault in reversed(scene.view.casebook.lives.faults):
+        if fault.subject in column.nodes and fault.kind in _FAULT_LABELS:
+            return _FAULT_LABELS[fault.kind]
+    return ()
+
+
+def _hidden_body(scene: Scene, column: Column) -> CardBody:
+    if down := sum(has_exited(scene.view, name, scene.now) for name in column.nodes):
+        return CardBody(str(down), "down", DOWN)
+    return CardBody("…")
+
+
+def _absence_of(scene: Scene, name: NodeId) -> str:
+    """Return the word that replaces the value of a node whose process doesn't run. A node that its
+    peers merely consider dead can still serve its value.
+    """
+    if present_nodes(scene).states[name].cause == "paused":
+        return "PAUSED"
+    return "DOWN" if has_exited(scene.view, name, scene.now) else ""
+
+
+def _node_body(scene: Scene, name: NodeId, width: int) -> CardBody:
+    copy = followed_copies(scene).nodes.get(name, NodeCopy(name, "unknown"))
+    values = tuple(shortened(each, copy.known_values, width) for each in copy.values)
+    stored, value = stored_value(copy), "/".join(values)
+    if word := _absence_of(scene, name):
+        notes = (f"{value} on disk", "on disk") if value else (copy.label,)
+        return CardBody(word, first_fitting(notes, width), DOWN)
+    notes = (*stored.notes, "old") if copy.state == "outdated" else stored.notes
+    note = first_fitting(notes, width) or notes[-1]
+    if not value:
+        return CardBody(stored.placeholder, note, BODY._replace(fg=stored.note_role))
+    return CardBody(value, note, value_style(stored), stored=values)
