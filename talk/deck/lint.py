@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from pygments.lexers import get_all_lexers
 
 from cluster.values.faults import BY_ORDER
+from talk.deck.advice import without_code
 from talk.deck.code_attributes import split_language_and_attributes
 from talk.deck.comments import DeckCommand, parse_comment, parse_front_matter
 from talk.deck.grammar.conditions import parse_node_number
@@ -162,11 +163,7 @@ def _check_word_count(slide: Slide) -> Iterator[LintWarning]:
     pictures = diagrams_of(slide)
     if all(live.place == "whole" for live in pictures) and slide.has_step_without_diagram:
         return
-    beside = [
-        block
-        for block in slide.blocks
-        if not (slide.alternates_code_and_diagram and block.kind == "code")
-    ]
+    beside = without_code(slide.blocks) if slide.alternates_code_and_diagram else slide.blocks
     count = sum(len(line_text(line).split()) for block in beside for line in block.lines)
     count += sum(len(cell.split()) for block in beside for row in block.rows for cell in row)
     if count > WORDS_MAX:

@@ -8,6 +8,7 @@ from html import escape
 from itertools import groupby
 from typing import Final
 
+from talk.deck.advice import advice_of, code_labels
 from talk.deck.markdown import join_lines
 from talk.deck.model import Block, Slide, Style, StyledRun, line_text
 from talk.pictures.code import highlight_syntax
@@ -26,7 +27,6 @@ _URL: Final = re.compile(r"""(https?://[^\s<>"]*[^\s<>".,;:!?)'’”])""")
 _SAFE_TARGET: Final = re.compile(r"(?:https?://|mailto:).*|[^:]+", re.IGNORECASE)
 """Pattern for the link targets that the handout allows: web and mail addresses, and relative paths.
 """
-_ADVICE: Final = re.compile(r"(Don['’]t|Do not)\b|Do\b")
 
 
 def slide_text_html(slide: Slide) -> str:
@@ -107,20 +107,26 @@ def _do_or_dont_css_class(text: str) -> str:
 
     Return an empty string for any other text.
     """
-    match = _ADVICE.match(text)
-    return "" if match is None else ' class="dont"' if match[1] else ' class="do"'
+    advice = advice_of(text)
+    return f' class="{advice}"' if advice else ""
 
 
-def _blocks_html(blocks: Iterable[Block], slide_number: int) -> str:
+def _blocks_html(blocks: Sequence[Block], slide_number: int) -> str:
     """Convert consecutive blocks to HTML, and nest list items by their depth."""
     parts: list[str] = []
     open_lists: list[str] = []
+    labels = code_labels(blocks)
 
     def close_lists(depth: int) -> None:
         while len(open_lists) > depth:
             parts.append(f"</li></{open_lists.pop()}>\n")
 
-    for block in blocks:
+    for index, block in enumerate(blocks):
+        if index in labels:
+            close_lists(0)
+            text = _paragraph_html(block, slide_number)
+            parts.append(f'<h3 class="{labels[index]}">{text}</h3>\n')
+            continue
         if block.kind not in ("item", "number"):
             close_lists(0 if block.kind == "heading" else block.depth)
             parts.append(_block_html(block, slide_number))

@@ -1,12 +1,22 @@
-"""Layout of a code block, with syntax colours, line numbers, highlighted lines and wrapping."""
+"""Layout of a code block, with its label, syntax colours, line numbers, highlights and wrapping."""
 
 from __future__ import annotations
 
 from typing import Final
 
+from talk.deck.advice import Advice
 from talk.deck.model import Block, line_text
 from talk.pictures.code import highlight_syntax
-from talk.stage.layout.lines import Line, Span, block_width, line_width, plain_text, to_line
+from talk.stage.layout.lines import (
+    INKS,
+    Line,
+    Span,
+    block_width,
+    line_width,
+    plain_text,
+    to_line,
+    wrap,
+)
 from tui.draw.frame import CellStyle
 from tui.screens.panels.wrapping import SpanCursor
 from tui.view.text_width import text_width
@@ -18,9 +28,29 @@ CONTINUATION: Final = "↪ "
 """Prefix of the rest of a wrapped line."""
 ROW_MIN: Final = 8
 """Smallest width to which code is wrapped."""
+LABEL_MARKS: Final[dict[Advice, tuple[str, str]]] = {"do": ("✓", "good"), "dont": ("✕", "bad")}
+"""The sign and the background of a label."""
+LABEL_INDENT: Final = 4
+"""Cells before the text of a label, which include its sign."""
 
 
-def lay_out_code(block: Block, reveal_step: int, width: int, *, padded: bool = False) -> list[Line]:
+def lay_out_label(heading: Block, advice: Advice, width: int, *, width_min: int = 0) -> list[Line]:
+    """Lay out the "Do" or "Don't" above a code block as a green or red band."""
+    sign, background = LABEL_MARKS[advice]
+    ink = CellStyle("badge", background, bold=True)
+    lines = wrap(heading.lines, width - LABEL_INDENT - 1, ink, dict.fromkeys(INKS, ink))
+    band_width = max(width_min, LABEL_INDENT + block_width(lines) + 1)
+    rows: list[Line] = []
+    for index, line in enumerate(lines):
+        prefix = ("" if index else f"{sign} ").rjust(LABEL_INDENT)
+        fill = " " * (band_width - LABEL_INDENT - line_width(line))
+        rows.append([Span(prefix, ink), *line, Span(fill, ink)])
+    return rows
+
+
+def lay_out_code(
+    block: Block, reveal_step: int, width: int, *, padded: bool = False, width_min: int = 0
+) -> list[Line]:
     """Lay out a code block as it appears at `reveal_step`. Set `padded` for a blank row above and below.
 
     Highlighted lines get a bar and a brighter background, and the other lines are dimmed.
@@ -30,6 +60,7 @@ def lay_out_code(block: Block, reveal_step: int, width: int, *, padded: bool = F
     gutter = len(str(len(lines))) + 1 if block.line_numbers else 0
     margin = 2 if block_width(lines) + gutter + 4 <= width else 1
     code_width = max(ROW_MIN, min(block_width(lines), width - gutter - 2 * margin))
+    code_width = max(code_width, width_min - gutter - 2 * margin)
     emphasised = block.highlighted_lines(reveal_step)
     rows: list[Line] = []
     for number, line in enumerate(lines, 1):

@@ -4,12 +4,13 @@ when it is revealed.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Mapping, Sequence
 from itertools import zip_longest
 from typing import Final
 
+from talk.deck.advice import Advice, code_labels
 from talk.deck.model import Block, line_text
-from talk.stage.layout.code import lay_out_code
+from talk.stage.layout.code import lay_out_code, lay_out_label
 from talk.stage.layout.lines import (
     Line,
     Span,
@@ -42,32 +43,58 @@ def lay_out_blocks(
     By default, one blank line separates the blocks, except for consecutive list items. If `spacing`
     is positive, that many blank lines separate all blocks and table rows. If `centre` is set, code,
     tables and short paragraphs are centred, and all other text is aligned to a common left edge.
+    A label is part of the box of its code.
     """
-    laid_out = [_lay_out_block(block, reveal_step, width, spacing) for block in blocks]
+    labels = code_labels(blocks)
+    labelled = _lay_out_labelled_code(blocks, labels, reveal_step, width, spacing)
+    laid_out = [
+        labelled.get(index) or _lay_out_block(block, reveal_step, width, spacing)
+        for index, block in enumerate(blocks)
+    ]
     if centre:
-        laid_out = _centre_blocks(blocks, laid_out, width)
+        laid_out = _centre_blocks(blocks, laid_out, width, labels)
     lines: list[Line] = []
     for index, (block, rows) in enumerate(zip(blocks, laid_out, strict=True)):
-        if index:
+        if index and index - 1 not in labels:
             in_list = blocks[index - 1].kind in _LIST_KINDS and block.kind in _LIST_KINDS
             lines += blank_lines(max(spacing, 0 if in_list else 1))
         lines += rows if block.step <= reveal_step else blank_lines(len(rows))
     return lines
 
 
+def _lay_out_labelled_code(
+    blocks: Sequence[Block], labels: Mapping[int, Advice], reveal_step: int, width: int, spacing: int
+) -> dict[int, list[Line]]:
+    """Lay out the labels and their code, by the blocks' indexes. All of them get the same width, so
+    that a "Don't" and a "Do" line up.
+    """
+
+    def lay_out(width_min: int) -> dict[int, list[Line]]:
+        rows: dict[int, list[Line]] = {}
+        for index, advice in labels.items():
+            rows[index] = lay_out_label(blocks[index], advice, width, width_min=width_min)
+            rows[index + 1] = lay_out_code(
+                blocks[index + 1], reveal_step, width, padded=spacing > 0, width_min=width_min
+            )
+        return rows
+
+    return lay_out(max(map(block_width, lay_out(0).values()), default=0))
+
+
 def _centre_blocks(
-    blocks: Sequence[Block], laid_out: list[list[Line]], width: int
+    blocks: Sequence[Block], laid_out: list[list[Line]], width: int, labels: Container[int]
 ) -> list[list[Line]]:
     pairs = list(zip(blocks, laid_out, strict=True))
-    prose = [(block, rows) for block, rows in pairs if block.kind not in _BOX_KINDS]
+    are_boxes = [block.kind in _BOX_KINDS or index in labels for index, block in enumerate(blocks)]
+    prose = [pair for pair, is_box in zip(pairs, are_boxes, strict=True) if not is_box]
     is_short = all(
         block.kind in ("text", "heading") and len(rows) <= CENTRED_LINES_MAX
         for block, rows in prose
     )
     edge = (width - max((block_width(rows) for _, rows in prose), default=0)) // 2
     result: list[list[Line]] = []
-    for block, rows in pairs:
-        if block.kind in _BOX_KINDS:
+    for (block, rows), is_box in zip(pairs, are_boxes, strict=True):
+        if is_box:
             result.append(centre_block(rows, width))
         elif is_short:
             ink = _paragraph_style(block)
@@ -159,4 +186,7 @@ def _lay_out_column(
     )
     if not role:
         return lines
-    return [[Span(text, ink._replace(fg=role)) for text, ink in line] for line in lines]
+    return [
+        [Span(text, ink if ink.bg == role else ink._replace(fg=role)) for text, ink in line]
+        for line in lines
+    ]

@@ -37,6 +37,11 @@ def test_columns_of_advice_become_a_table() -> None:
     assert (texts(root, ".//th"), texts(root, ".//td")) == (["Don't", "Do"], ["a", "b"])
 
 
+def test_label_of_code_has_the_colour_of_its_advice() -> None:
+    root = render("### Don't kill\n```\na\n```\n### Do merge\n```\nb\n```\n### Do more")
+    assert [heading.get("class") for heading in root.iterfind("h3")] == ["dont", "do", None]
+
+
 def test_code_is_text_with_its_highlighted_lines_marked() -> None:
     code = 'a = "<b>"\n\nc = 1\n'
     root = render(fenced("elixir {3}", code))
