@@ -17,6 +17,7 @@ from cluster.experiments.pairs.model import PAIRS
 from talk.check import DeckReport, check_deck, experiments_with_claims
 from talk.cli import BUNDLED_DECK
 from talk.cli_files import lint_warnings
+from talk.deck.advice import code_labels
 from talk.deck.lint import speaking_time_s
 from talk.deck.model import Deck, Hold, Show, Slide, diagrams_of, is_in_main_sequence, line_text
 from talk.deck.notes import passages
@@ -146,12 +147,30 @@ def test_every_step_has_whole_sentences_and_names_the_next_step() -> None:
         assert all(passage.next_action for passage in steps[:-1]), slide.title
 
 
-def test_each_question_has_a_table_or_a_demonstration_on_a_fresh_cluster() -> None:
+def test_each_question_has_a_table_a_drawing_or_a_demonstration_on_a_fresh_cluster() -> None:
     asked = {slide.question: slide for slide in reversed(road().slides) if slide.question}
     assert sorted(asked) == list(range(1, 13))
+    assert [diagram.subject for diagram in diagrams_of(asked.pop(11))] == ["partial-views"]
     demos = [slide for slide in asked.values() if not any(block.rows for block in slide.blocks)]
     assert all(slide.need is not None and slide.need.fresh for slide in demos)
     assert all(slide.claims and diagrams_of(slide) for slide in demos)
+
+
+def test_questions_use_the_pictures_of_the_main_slides() -> None:
+    main = {diagram.kind for slide in main_slides() for diagram in diagrams_of(slide)}
+    asked = {each.kind for slide in road().slides if slide.question for each in diagrams_of(slide)}
+    assert asked - main == {"pair", "bars"}  # The large bars that compare two results.
+
+
+def test_all_elixir_code_says_do_or_dont() -> None:
+    advice = {
+        (slide.number, Path(block.file).name): code_labels(slide.blocks).get(index - 1)
+        for slide in road().slides
+        for index, block in enumerate(slide.blocks)
+        if block.language == "elixir"
+    }
+    assert [code for code, label in advice.items() if label is None] == []
+    assert advice[9, "standby.ex"] == advice[5, "room.ex"] == "dont"
 
 
 def test_every_distributed_systems_experiment_is_shown() -> None:

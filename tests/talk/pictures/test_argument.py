@@ -141,8 +141,9 @@ def test_returning_node_and_its_rooms_are_marked(size: Size, pace: Pace) -> None
         ("Why not set net_ticktime", r"wait believing-dead.*", "sleep 1s", "believing-dead"),
         ("What happens to a process", r"leave n3\n.*", "kill n3\nsleep 3s", "answers-in"),
         ("What happens to a process", "room-17 checkpoint", "room-17 memory", "answers-in"),
+        ("Can an acknowledged write be lost", "wipe n5", "kill n5", "copies"),
     ],
-    ids=["majority", "follower dies", "short pause", "no drain", "no checkpoint"],
+    ids=["majority", "follower dies", "short pause", "no drain", "no checkpoint", "one disk"],
 )
 async def test_prepared_answer_fails_without_its_cause(
     title: str, old: str, new: str, measure: str
@@ -161,6 +162,18 @@ def test_pictures_stay_inside_any_terminal(title: str) -> None:
                 assert [len(row) for row in frame.chars] == [width] * height
                 if step.live is not None and step.live.kind != "result":
                     assert_known_roles(frame)
+
+
+@BOTH_PACES
+def test_question_about_lost_writes_ends_on_a_lost_write(pace: Pace) -> None:
+    *_, one_disk, both_disks = steps_of("Can an acknowledged write be lost", pace)
+    for size in ((120, 36), (80, 24)):
+        assert "lost" not in body_text(one_disk, *size)
+        assert text_on_fill(both_disks, size, "bad") == [
+            "B is lost",
+            "B is lost",
+            "“Got it”, but no node has your B",
+        ]
 
 
 def test_a_room_that_outlives_its_duplicate_has_not_restarted() -> None:
