@@ -50,7 +50,7 @@ class GuaranteeResult(Struct, frozen=True):
     brief: str
     """The claim and its figure in at most 34 characters."""
     is_audit: bool = False
-    """Whether the result comes from the audit, which reads back acknowledged writes."""
+    """Whether the result comes from the audit, which looks for acknowledged writes."""
 
     def symbol_and_colour(self, glyphs: Glyphs) -> StyledSpan:
         """Return the symbol and the colour role that show whether the guarantee holds."""
@@ -71,6 +71,7 @@ def check_guarantees(scene: Scene) -> list[GuaranteeResult]:
     results = [
         _check_read_back(scene),
         _check_durability(scene),
+        _check_own_writes(scene),
         _check_single_master(scene),  # These two come early, in case not all claims fit.
         _check_no_discarded_writes(scene),
         *_check_data(assess(scene.view, scene.now)),
@@ -86,6 +87,7 @@ def check_read_write_guarantees(scene: Scene) -> list[GuaranteeResult]:
     """Return the guarantees about client reads and writes, each with its measured result."""
     results = [
         _check_durability(scene),
+        _check_own_writes(scene),
         _check_single_master(scene),
         _check_no_discarded_writes(scene),
         _check_writes_acknowledged(scene),
@@ -108,6 +110,10 @@ def _is_data_missing(scene: Scene) -> bool:
     return assessment.has_lost_data or bool(assessment.unreachable)
 
 
+def _has_lost_own_write(scene: Scene) -> bool:
+    return any(write.fate in ("missing", "lost") for write in scene.view.clients.own_writes)
+
+
 def _check_read_back(scene: Scene) -> GuaranteeResult | None:
     result = read_back_result(scene.view)
     if result is None:
@@ -121,6 +127,24 @@ def audit_result(mark: ClaimMark, figure: str, brief: str) -> GuaranteeResult:
     return GuaranteeResult(mark, NO_WRITE_LOST, figure, brief, is_audit=True)
 
 
+def _check_own_writes(scene: Scene) -> GuaranteeResult | None:
+    """Return the result of looking for the user's acknowledged writes on the disks."""
+    fates = [write.fate for write in scene.view.clients.own_writes]
+    if not fates:
+        return None
+    mark: ClaimMark = "yes"
+    count, state = 0, "lost"
+    if "lost" in fates:
+        mark, count = "no", fates.count("lost")
+    elif "missing" in fates:
+        mark, count, state = "open", fates.count("missing"), "missing"
+    elif _is_data_missing(scene):
+        mark = "pending"
+    figure = f"{count} of {len(fates)} {state}"
+    brief = f"your writes: {figure}"
+    return GuaranteeResult(mark, "Your writes are kept", figure, brief, is_audit=True)
+
+
 def _check_durability(scene: Scene) -> GuaranteeResult | None:
     """Return the result of the last audit, which reads back a sample of the acknowledged writes."""
     load = scene.view.load
@@ -129,13 +153,15 @@ def _check_durability(scene: Scene) -> GuaranteeResult | None:
     figure = f"in a sample of {load.audited:,}"
     assessment = assess(scene.view, scene.now)
     if not load.unreadable:
-        if _is_data_missing(scene):
+        if _is_data_missing(scene) or _has_lost_own_write(scene):
             return None  # The sample doesn't cover the data that is known to be missing.
         accounts = incident_accounts(scene.view, scene.now)
         if any(each.confirmed and each.began > scene.view.audited_at for each in accounts):
             outdated = "not rechecked yet"
             return audit_result("pending", outdated, f"lost writes: {outdated}")
-        return audit_result("yes", figure, f"0 of {load.audited:,} sampled writes lost")
+        # A workload that reuses its keys has the same sample size each time, so audits are numbered.
+        audit = f"audit {load.audits}" if load.audits else "audit"
+        return audit_result("yes", figure, f"{audit} read {load.audited:,} keys: 0 lost")
     mark: ClaimMark = "no"
     count, state = assessment.lost_writes, "lost"
     if not count:

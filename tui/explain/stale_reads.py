@@ -2,7 +2,7 @@
 
 Operations overlap in step mode and in links, so a write counts only if it ended before the read began. A
 value that the dashboard has never written or read can come from a later write of another client, so
-a read that returns such a value is never called stale.
+a read that returns such a value is never called stale. Neither is a read of a write that no disk has.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from tui.view.key_operation import (
     format_stored_value,
 )
 from tui.view.model import ClusterView
+from tui.view.own_writes import WriteFate
 
 
 def annotate_stale_read(
@@ -46,12 +47,24 @@ def annotate_stale_read(
         v for i, other in history.items() if i < write_began for v in _values_read_or_written(other)
     }
     newer = {v for i, put in puts.items() if i >= write_began for v in _values_read_or_written(put)}
+    fate = _fate_of(write, view)
+    if fate in ("missing", "lost") and newer.isdisjoint(operation.values):
+        return replace(operation, missed=MissedWrite(write.value, write.replicas, "lost", fate))
     if not {*operation.values} <= older - newer - {*operation.open_writes}:
         return operation
     cause = _find_stale_cause(operation, write, view)
     if cause == "lost" and not operation.values and architecture_of(view) != "failover":
         return operation  # Another client may have deleted the key.
     return replace(operation, missed=MissedWrite(write.value, write.replicas, cause))
+
+
+def _fate_of(write: KeyOperation, view: ClusterView) -> WriteFate | None:
+    """Return what has become of the user's latest write of a key, or None if it isn't audited."""
+    for audited in reversed(view.clients.own_writes):
+        if audited.key == write.key:
+            is_same = audited.began >= write.at and audited.version.size == len(write.value.encode())
+            return audited.fate if is_same else None
+    return None
 
 
 def _values_read_or_written(operation: KeyOperation) -> tuple[str, ...]:

@@ -63,7 +63,8 @@ def start_write(followed: FollowedKey, fact: Fact, started: OperationStarted) ->
         return followed
     if not is_about_key(started, followed.key):
         return followed
-    writes = (*followed.writes, TracedWrite(fact.node, started.number, fact.at))
+    write = TracedWrite(fact.node, started.number, fact.at, is_requested=not started.is_sampled)
+    writes = (*followed.writes, write)
     return replace(followed, written_at=fact.at, writes=writes[-WRITES_MAX:])
 
 

@@ -3,12 +3,13 @@
 Each node is asked for its own record (`here=1`), which involves no other node and repairs nothing.
 Nothing is polled until a key is followed, so an inspected cluster reveals only the keys that the user
 asks for. The demo follows its own key without being asked, so it reports only its own values.
+On nodes that this process has started, the keys that the user has written are audited too.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import aclosing
 from itertools import islice
 from typing import Final
@@ -16,8 +17,11 @@ from typing import Final
 import msgspec
 
 from cluster.api.http_client import HttpApiClient, HttpApiError, key_url_path
+from cluster.config import SECOND
 from cluster.demo_key.writer import without_user_values
-from cluster.facts import CopyObserved, KeyFollowed
+from cluster.demo_key.written_keys import AUDIT_PERIOD_US, WrittenKeys, audit_report
+from cluster.facts import CopyObserved, DisksAudited, KeyFollowed
+from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, NodeId
@@ -54,7 +58,7 @@ class CopyPoller:
     def __init__(
         self,
         addresses: Callable[[], Mapping[NodeId, Address]],
-        emit: Callable[[KeyFollowed | CopyObserved], None],
+        emit: Callable[[KeyFollowed | CopyObserved | DisksAudited], None],
     ) -> None:
         self.key = ""
         self.interval_s = INSPECTED_INTERVAL_S
@@ -63,6 +67,13 @@ class CopyPoller:
         self._reported: dict[NodeId, ReplicaJson | None] = {}
         self._repeated: dict[NodeId, ReplicaJson] = {}
         self._task: asyncio.Task[None] | None = None
+        self._followed_since = 0
+        self._written = WrittenKeys()
+        self._audit_task: asyncio.Task[None] | None = None
+
+    @property
+    def _polls_own_nodes(self) -> bool:
+        return self.interval_s == LOCAL_INTERVAL_S
 
     def follow(self, key: str) -> None:
         """Poll a key that the user has chosen, instead of the earlier key."""
@@ -85,6 +96,7 @@ class CopyPoller:
         if key == self.key:
             return
         self.key, self._reported, self._repeated = key, {}, {}
+        self._followed_since = clock.now()
         self._emit(KeyFollowed(key, replaces))
         if self._task is not None:
             self._task.cancel()
@@ -112,12 +124,25 @@ class CopyPoller:
         if held is not None and not self._is_chosen:
             held = without_user_values(held)
         self._emit(CopyObserved(self.key, name, held))
+        if held is not None and self._is_chosen and self._polls_own_nodes:
+            self._written.note_record(self.key, held, self._followed_since)
+            if self._written.keys and self._audit_task is None:
+                self._audit_task = asyncio.create_task(self._audit_written_keys(), name="audit")
 
     async def stop(self) -> None:
-        task, self._task = self._task, None
-        if task is not None:
-            task.cancel()
-            await asyncio.wait([task])
+        tasks = self._task, self._audit_task
+        self._task = self._audit_task = None
+        await cancel_and_wait(*tasks)
+
+    async def _audit_written_keys(self) -> None:
+        async with aclosing(_NodeQueries(self._addresses)) as queries:
+            while True:
+                await asyncio.sleep(AUDIT_PERIOD_US / SECOND)
+                responding = set(self._addresses())
+                for key in self._written.keys:
+                    records = await queries.read_now(key, responding)
+                    responding = set(records)  # A node that hangs delays only the first key.
+                    self._emit(audit_report(key, records))
 
     async def _poll_all_nodes(self, key: str) -> None:
         async with aclosing(_NodeQueries(self._addresses)) as queries:
@@ -153,6 +178,13 @@ class _NodeQueries:
             await asyncio.wait(started, timeout=wait_s)
         finished = [name for name, query in self._open.items() if query.done()]
         return {name: self._open.pop(name).result() for name in finished}
+
+    async def read_now(self, key: str, names: Collection[NodeId]) -> dict[NodeId, ReplicaJson]:
+        """Return the records of the given nodes, without the nodes that don't respond in time."""
+        addresses = {name: each for name, each in self._addresses().items() if name in names}
+        reads = (read_local_copy(self._client(each), key) for each in addresses.values())
+        results = zip(addresses, await asyncio.gather(*reads), strict=True)
+        return {name: held for name, held in results if held is not None and held.node == name}
 
     async def aclose(self) -> None:
         await cancel_and_wait(*self._open.values())

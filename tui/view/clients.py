@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from cluster.facts import WritesAudited
 from cluster.values.writes import NodeWrites
+from tui.view.own_writes import OwnWrite
 from tui.view.rooms import NodeKey
 
 PERIODS_MAX: Final = 120
@@ -55,3 +56,5 @@ class ClientsView(Struct, frozen=True, gc=False):
     """The last `HISTORY_MAX` intervals, oldest first."""
     outages: tuple[tuple[int, int], ...] = ()
     """The start and the end of the latest periods in which no waiting write was saved."""
+    own_writes: tuple[OwnWrite, ...] = ()
+    """The user's latest acknowledged writes, oldest first."""

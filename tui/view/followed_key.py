@@ -46,6 +46,8 @@ class TracedWrite(Struct, frozen=True, gc=False):
     began: int
     result: OperationFinished | None = None
     """The response to the client, or None if there has been none."""
+    is_requested: bool = False
+    """Whether the client requested the trace, as the dashboard does. A workload's traces are sampled."""
 
 
 class SeenRecord(Struct, frozen=True, gc=False):

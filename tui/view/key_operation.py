@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import re
-from typing import Final, Literal, Protocol
+from typing import Final, Literal, NamedTuple, Protocol
 
 from msgspec import Struct
 
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
-from tui.view.format import counted, joined
+from tui.view.format import capitalized, counted, joined
 from tui.view.model import ClusterView
+from tui.view.own_writes import WriteFate
 from tui.view.text_width import clip, text_width
 
 KeyOutcome = Literal["pending", "ok", "absent", "failed", "unknown"]
@@ -51,6 +52,29 @@ STALE_CAUSES: Final[dict[StaleCause, tuple[str, str]]] = {
 """A phrase and a sentence that explain why a stale read succeeded."""
 
 
+class MissWording(NamedTuple):
+    """The texts for a read that didn't return an acknowledged write."""
+
+    word: str
+    term: str
+    phrase: str
+    sentence: str
+
+
+_LOST: Final = MissWording(
+    "lost",
+    "lost write",
+    "no disk has the write any more",
+    "A write survives only while one disk has it.",
+)
+_MISSING: Final = MissWording(
+    "missing",
+    "missing write",
+    "no known disk has the write",
+    "The write is lost, unless it is on its way or on a disk that wasn't read.",
+)
+
+
 class Quorums(Struct, frozen=True):
     """The read and write quorums that the user has chosen. Zero selects the cluster's default."""
 
@@ -59,11 +83,22 @@ class Quorums(Struct, frozen=True):
 
 
 class MissedWrite(Struct, frozen=True):
-    """The acknowledged write that a stale read didn't return."""
+    """The acknowledged write that a read didn't return."""
 
     value: str
     replicas: tuple[NodeId, ...]
     cause: StaleCause
+    fate: WriteFate = "stored"
+    """What had become of the write. The read is stale only if a disk still had the write."""
+
+    @property
+    def wording(self) -> MissWording:
+        """The name of the read's result, and its explanation."""
+        if self.fate == "lost":
+            return _LOST
+        if self.fate == "missing":
+            return _MISSING
+        return MissWording("stale", "stale read", *STALE_CAUSES[self.cause])
 
 
 class KeyOperation(Struct, frozen=True):
@@ -90,7 +125,7 @@ class KeyOperation(Struct, frozen=True):
     fallbacks: tuple[NodeId, ...] = ()
     """The nodes in `replicas` that don't own the key."""
     missed: MissedWrite | None = None
-    """The write that a stale read missed, or None if the operation isn't a stale read."""
+    """The acknowledged write that a read didn't return, or None if there is no such write."""
     r: int = 0
     """The read quorum, or 0 for the cluster's default."""
     w: int = 0
@@ -147,11 +182,15 @@ def describe_operation(operation: KeyOperation, max_value_chars: int = LABEL_CHA
     values = ", ".join(f'"{truncate_label(value, max_value_chars)}"' for value in operation.values)
     if operation.missed is not None:
         result = f"= {values}" if values else "was not found"
-        cause = STALE_CAUSES[operation.missed.cause][0]
+        wording = operation.missed.wording
         value = truncate_label(operation.missed.value, max_value_chars)
         writers, readers = ", ".join(operation.missed.replicas), ", ".join(operation.replicas)
         nodes = f'Wrote "{value}" to {writers}; read from {readers}.'
-        return f"Stale read: {key} {result}, because {cause}. {nodes}"
+        term = capitalized(wording.term)
+        if operation.missed.fate == "stored":
+            return f"{term}: {key} {result}, because {wording.phrase}. {nodes}"
+        disk = "disk any more" if operation.missed.fate == "lost" else "known disk"
+        return f'{term}: "{value}" is on no {disk}, so {key} {result}. {nodes}'
     match operation.outcome:
         case "pending":
             return f"{'Writing' if writing else 'Reading'} {key} {via}…"
@@ -185,5 +224,5 @@ def describe_missed_write(stale_read: KeyOperation) -> str:
 def timeline_label(operation: KeyOperation) -> str:
     """Return the label of a finished operation on the timeline."""
     suffix = {"failed": " failed", "unknown": ": outcome unknown"}.get(operation.outcome, "")
-    suffix = ": stale" if operation.missed else suffix
+    suffix = f": {operation.missed.wording.word}" if operation.missed else suffix
     return f"{operation.kind} {truncate_label(escape_key(operation.key), 12)}{suffix}"

@@ -25,7 +25,6 @@ from tui.status.details.short_values import shortened
 from tui.status.state.liveness import are_stopped
 from tui.view.episodes.model import OBSERVATION_US
 from tui.view.format import counted, singular_or_plural
-from tui.view.key_operation import STALE_CAUSES
 
 _NOTICEABLE_US: Final = 1_000_000
 _ABANDONED_US: Final = 10_000_000
@@ -50,10 +49,13 @@ def stale_read(moment: Moment) -> Caption | None:
     read = moment.stale_read
     if read is None or read.missed is None:
         return None
-    cause, value = STALE_CAUSES[read.missed.cause][0], moment.name_of(read.missed.value)
+    wording, value = read.missed.wording, moment.name_of(read.missed.value)
+    if read.missed.fate != "stored":
+        first = f"The read missed {value}, because {wording.phrase}."
+        return _loss(moment, first, wording.sentence)
     first = f"The read missed {value}, which makes it a stale read."
     missed = Meaning("stores", values=(value,))
-    return caption("stale read", "bad", (first, f"The cause: {cause}.")).stating(missed)
+    return caption("stale read", "bad", (first, f"The cause: {wording.phrase}.")).stating(missed)
 
 
 def lost_key(moment: Moment) -> Caption | None:

@@ -70,10 +70,10 @@ def _describe_incident(scene: Scene, incident: IncidentAccount) -> str:
 
 
 def audit_after(scene: Scene, incident: IncidentAccount) -> GuaranteeResult | None:
-    """Return the result of the built-in workload's audit, if one has run since the incident ended."""
+    """Return the worst result of the audit, if the audit has run since the incident ended."""
     if not 0 < incident.ended <= scene.view.audited_at:
         return None
-    checks = displayed_checks(scene)
+    checks = displayed_checks(scene, failures_first=True)
     return next((c for c in checks if c.is_audit and c.mark != "pending"), None)
 
 

@@ -59,8 +59,8 @@ from tui.status.stories.story import (
     failure_reason,
     operation_kind,
 )
-from tui.view.format import LATENCY_MIN_US, counted, joined, latency
-from tui.view.key_operation import STALE_CAUSES, KeyOperation, describe_missed_write
+from tui.view.format import LATENCY_MIN_US, capitalized, counted, joined, latency
+from tui.view.key_operation import KeyOperation, describe_missed_write
 from tui.view.memo import IdentityCache
 from tui.view.message_rates import message_family_of
 from tui.view.model import ClusterView
@@ -106,19 +106,22 @@ def sequence_diagram_of(
 
 
 def _label_as_stale_read(diagram: SequenceDiagram, read: KeyOperation) -> SequenceDiagram:
-    """Return a diagram whose decision and response say that the read is stale, and why."""
+    """Return a diagram whose decision and response say that the read missed a write, and why."""
     assert read.missed is not None
-    phrase, sentence = STALE_CAUSES[read.missed.cause]
+    word, term, phrase, sentence = read.missed.wording
+    topic = capitalized(term)
     text = (describe_missed_write(read), sentence)
     rows: list[SequenceRow] = []
     for row in diagram.rows:
         if not isinstance(row.fact.payload, OperationFinished) or row.shape == "note":
             rows.append(row)
             continue
-        labels = (f"{row.labels[0]}: stale", *row.labels)
+        labels = row.labels
+        if read.missed.fate == "stored":  # Otherwise, the word would describe the wrong value.
+            labels = (f"{row.labels[0]}: {word}", *row.labels)
         if row.shape == "decision":
-            labels = (f"✕ stale: {phrase}", "✕ stale read", "✕ stale")
-        rows.append(replace(row, labels=labels, role="bad", topic="Stale read", explanation=text))
+            labels = (f"✕ {word}: {phrase}", f"✕ {term}", f"✕ {word}")
+        rows.append(replace(row, labels=labels, role="bad", topic=topic, explanation=text))
     return replace(diagram, rows=tuple(rows))
 
 

@@ -44,7 +44,11 @@ def client_box(scene: Scene) -> ClientBox | None:
     is_earlier = any(operation.at < at <= scene.now for at in changes)
     is_earlier &= operation.outcome != "pending"
     client = ClientBox(operation.node, _request_text(operation), result, role, is_earlier)
-    return client if operation.missed is None else with_stale_result(client, operation.values)
+    if operation.missed is None:
+        return client
+    if operation.missed.fate == "stored":
+        return with_stale_result(client, operation.values)
+    return client._replace(result=f"{operation.missed.wording.word}: {operation.missed.value}", role="bad")
 
 
 def with_stale_result(client: ClientBox, values: tuple[str, ...]) -> ClientBox:

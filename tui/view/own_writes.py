@@ -1,0 +1,40 @@
+"""The user's acknowledged writes, and what has become of each."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from msgspec import Struct
+
+from cluster.values.members import NodeId
+from cluster.values.versions import SiblingJson
+
+WriteFate = Literal["stored", "replaced", "missing", "lost"]
+"""What has become of an acknowledged write.
+
+- `stored`: a disk had the write when it was last read. Its node can be stopped or unreachable.
+- `replaced`: a later write or a delete has replaced the write on purpose.
+- `missing`: no disk is known to have the write, but the loss isn't proven.
+- `lost`: no disk has the write, or anything that replaced it.
+"""
+
+
+class OwnWrite(Struct, frozen=True, gc=False):
+    """One acknowledged write of the user."""
+
+    key: str
+    began: int
+    version: SiblingJson
+    """The version that the write created, without its value."""
+    holders: frozenset[NodeId]
+    """The nodes whose disks had the write when they were last read."""
+    fate: WriteFate = "stored"
+    absent_since: int = 0
+    """The time of the first of the consecutive audits that ruled out every disk, or 0."""
+
+
+def unrepaired_losses(writes: tuple[OwnWrite, ...]) -> tuple[OwnWrite, ...]:
+    """Return the lost writes whose keys the user hasn't written again since the loss."""
+    latest = {write.key: write.began for write in writes}
+    lost = (write for write in writes if write.fate == "lost")
+    return tuple(write for write in lost if latest[write.key] < write.absent_since)
