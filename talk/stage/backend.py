@@ -12,7 +12,7 @@ from typing import Final, Protocol, runtime_checkable
 
 from msgspec import Struct
 
-from cluster.config import SECOND, TimeUs
+from cluster.config import SECOND, HeldTimer, TimeUs
 from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts import Fact
 from cluster.sim.stepping.gate import ActionSummary
@@ -135,6 +135,15 @@ class ManualBackend(Protocol):
 
     async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
         """Return the data that each node stores for a key. This method is read-only."""
+        ...
+
+
+@runtime_checkable
+class HoldingBackend(Protocol):
+    """A backend whose nodes can hold timers (see `cluster.holds`)."""
+
+    async def hold_timers(self, timers: tuple[HeldTimer, ...]) -> None:
+        """Make each node that responds hold exactly these timers for one lease."""
         ...
 
 

@@ -10,12 +10,14 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from contextlib import suppress
 from time import monotonic_ns
 from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.config import ProfileName, TimeUs
+from cluster.api.http_client import HttpApiClient, HttpApiError
+from cluster.config import HeldTimer, ProfileName, TimeUs
 from cluster.facts import Fact, PulseReported
 from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError
@@ -24,7 +26,7 @@ from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.values.fault_actions import FaultAction, FaultRequest
-from cluster.values.members import NodeId
+from cluster.values.members import Address, NodeId
 from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backend import (
@@ -38,7 +40,7 @@ from talk.stage.backend import (
 )
 from talk.stage.pair_worker import ExperimentWorkers
 from tui.dashboard.key_inspector import read_replica
-from tui.sources.copy_poller import LOCAL_INTERVAL_S
+from tui.sources.copy_poller import LOCAL_INTERVAL_S, REQUEST_TIMEOUT_S
 from tui.sources.demo import DemoSource
 from tui.sources.http_keys import HttpKeyStore
 from tui.sources.live import LiveSource
@@ -288,6 +290,18 @@ class LiveBackend:
             return await read_replica(name, addresses[name], key)
 
         return tuple(await asyncio.gather(*map(query, demo.node_names())))
+
+    async def hold_timers(self, timers: tuple[HeldTimer, ...]) -> None:
+        if (demo := self._demo) is None:
+            return
+
+        async def send(address: Address) -> None:
+            with suppress(HttpApiError):  # The next renewal repeats the request.
+                async with HttpApiClient(address, timeout_s=REQUEST_TIMEOUT_S) as client:
+                    await client.hold_timers(timers)
+
+        nodes = demo.http_addresses_by_node().items()
+        await asyncio.gather(*(send(at) for name, at in nodes if not demo.lab.is_paused(name)))
 
     def observe_key(self, key: str) -> None:
         """Report what each node stores for a key as facts, instead of any earlier key."""

@@ -14,8 +14,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.config import MS, SECOND, ProfileName, TimeUs
+from cluster.config import MS, SECOND, HeldTimer, ProfileName, TimeUs
 from cluster.facts import Fact
+from cluster.inputs import HoldCommand
 from cluster.lab.lab_facts import LabError
 from cluster.sim.interactive.commands import RequestResult, Setup, UserAction
 from cluster.sim.interactive.manual_faults import FaultRefusedError
@@ -159,6 +160,14 @@ class SimulatedBackend:
 
     async def apply_fault(self, request: FaultRequest) -> ActionSummary:
         return self._apply_user_action(request)
+
+    async def hold_timers(self, timers: tuple[HeldTimer, ...]) -> None:
+        if self._watched is None:
+            return
+        world = self._watched.world
+        for name, host in world.hosts.items():
+            if host.running:
+                world.ask(name, HoldCommand(timers), lambda _response: None)
 
     def observe_key(self, key: str) -> None:
         if self._watched is not None:
@@ -348,6 +357,7 @@ class RealTimeSimBackend:
         self._world = backend
         self.apply_fault, self.send_operation = backend.apply_fault, backend.send_operation
         self.observe_key, self.read_replicas = backend.observe_key, backend.read_replicas
+        self.hold_timers = backend.hold_timers
         self._last_ns = monotonic_ns()
 
     def label(self) -> str:

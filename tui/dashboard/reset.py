@@ -12,9 +12,7 @@ from tui.commands import InvalidCommandError, ResetCluster
 from tui.draw.themes import AppearanceOptions
 from tui.view.format import counted
 
-NO_RESET: Final = (
-    ":reset works only in a live demo without a script, in sim, and on a talk's live Q & A slide."
-)
+NO_RESET: Final = ":reset works only in sim, an unscripted demo, and a talk's live Python Q & A."
 
 
 class ClusterShape(Struct, frozen=True):

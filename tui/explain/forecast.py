@@ -65,6 +65,7 @@ def _config_of(profile: str) -> Config | None:
 
 NOW: Final = "now"
 _RELEASED: Final = "once the demo ends its hold"
+_RELEASED_BY_SPEAKER: Final = "after :release"
 RECONNECTED: Final = "once reconnected"
 """Text shown instead of a time for events that wait until a network split is healed."""
 MOST_BACK: Final = "once a majority is back"
@@ -136,7 +137,7 @@ class _PendingRemoval(NamedTuple):
 
 def upcoming_events(scene: Scene) -> list[EventForecast]:
     """Return the expected events, soonest first. Events without a time come last."""
-    key = scene.now, scene.can_inject_faults, scene.takes_keys
+    key = scene.now, scene.can_inject_faults, scene.takes_keys, scene.returns_to
     return list(_FORECASTS.get(scene.view, key, lambda: _compute_forecasts(scene)))
 
 
@@ -568,7 +569,8 @@ def _removal_forecast(
         side = assessment.side_of(node_group[0])
     event, short = _removal_texts(scene, side, names)
     if at is None:
-        at, due = scene.now + _UNSCHEDULED_US, EventForecast(_RELEASED, event, is_held=True)
+        when = _RELEASED_BY_SPEAKER if scene.returns_to else _RELEASED
+        at, due = scene.now + _UNSCHEDULED_US, EventForecast(when, event, is_held=True)
     else:
         due = _countdown_forecast(scene.now, min(item.since for item in removals), at, event)
     return at, replace(due, short=short, stage="rebuilt", nodes=tuple(names))

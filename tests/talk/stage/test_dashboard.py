@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
+from functools import partial
 from unittest.mock import AsyncMock
 
 import pytest
-from textual.events import Key
 
 from cluster.config import MS
-from talk.stage.app import QUIT_GUARD_S, StageApp, StageOptions
-from talk.stage.dashboard import NOT_RUNNING
-from talk.stage.performance import OFF_SCRIPT, RunningTalk
-from talk.stage.simulated import SimulatedBackend
-from tests.talk.small_decks import read
+from talk.stage.app import QUIT_QUESTION
+from talk.stage.performance import OFF_SCRIPT, REPLACED
+from tests.talk.stage.keyboard import open_deck
 
 DECK = """\
 Kill
@@ -58,51 +53,7 @@ sleep 60s
 <!-- talk: {question: 1} -->
 Why?
 """
-KEY_NAMES = {":": "colon", "?": "question_mark", "/": "slash", " ": "space"}
-
-
-class Stage:
-    def __init__(self, options: StageOptions) -> None:
-        self.now_s = 1000.0
-        self.talk = RunningTalk(read(DECK), SimulatedBackend(1))
-        self.app = StageApp(self.talk, options, {}, lambda: self.now_s)
-
-    async def press(self, *keys: str) -> None:
-        for key in keys:
-            await self.app.on_event(Key(KEY_NAMES.get(key, key), key if len(key) == 1 else None))
-        await self.wait(100)
-
-    async def command(self, line: str) -> None:
-        await self.press(":", *line, "enter")
-
-    async def wait(self, duration_ms: int) -> None:
-        await asyncio.sleep(0.05)
-        await self.talk.wait_until_idle()
-        await self.talk.backend.pass_time(duration_ms * MS)
-        self.app.tick()
-
-    @property
-    def audience_text(self) -> str:
-        return "\n".join(self.app.frame.lines())
-
-    @property
-    def terminal_text(self) -> str:
-        return "\n".join(self.app.query_one("FrameView").render_line(y).text for y in range(24))
-
-    @property
-    def running(self) -> set[str]:
-        return {name for name, node in self.talk.view.nodes.items() if node.process == "running"}
-
-
-@asynccontextmanager
-async def open_stage(start: int = 0, *, is_rehearsal: bool = False) -> AsyncGenerator[Stage]:
-    stage = Stage(StageOptions(start=start, is_rehearsal=is_rehearsal))
-    async with stage.app.run_test(size=(80, 24)):
-        await stage.wait(100)
-        await stage.wait(100)
-        yield stage
-    await stage.talk.stop()
-    assert stage.app.failure is None
+open_stage = partial(open_deck, DECK)
 
 
 async def test_clicker_walks_through_the_stages_before_it_returns_to_the_slide() -> None:
@@ -163,16 +114,22 @@ async def test_one_d_returns_from_a_selected_link_or_a_sheet() -> None:
             assert stage.app.dashboard is None, key
 
 
-async def test_repeated_q_ends_the_talk_only_after_a_pause() -> None:
+async def test_q_after_the_dashboard_asks_however_late_or_often_it_is_pressed() -> None:
     async with open_stage() as stage:
         await stage.press("D")
         for _ in range(4):
-            stage.now_s += QUIT_GUARD_S / 2
+            stage.now_s += 60
             await stage.press("q")
-        assert not stage.app.has_quit
-        stage.now_s += QUIT_GUARD_S
-        await stage.press("q")
+        assert (stage.app.has_quit, stage.app.slide_scene().notice) == (False, QUIT_QUESTION)
+        await stage.press("y")
         assert stage.app.has_quit
+
+
+async def test_declining_to_quit_does_not_advance_the_slide() -> None:
+    async with open_stage() as stage:
+        await stage.press("D", "q", "q", "n")
+        assert (stage.app.has_quit, stage.talk.director.key_presses) == (False, 0)
+        assert stage.app.slide_scene().notice != QUIT_QUESTION
 
 
 @pytest.mark.parametrize("command", ["kill n1", "put answer C"])
@@ -205,6 +162,9 @@ async def test_slide_after_a_changed_one_gets_a_new_cluster(
         await stage.press("q", " ")
         assert (stage.talk.director.place, stage.running) == (1, {"n1", "n2", "n3"})
         assert prepare.call_args.kwargs["fresh"], "real nodes would otherwise only undo the faults"
+        assert stage.app.slide_scene().notice == REPLACED
+        await stage.press("4", "enter")
+        assert not stage.app.slide_scene().notice
 
 
 async def test_rehearsal_is_read_only() -> None:
@@ -221,7 +181,8 @@ async def test_slide_without_a_running_cluster_says_where_the_dashboard_works() 
         await stage.press("D")
         assert stage.app.slide_scene().notice.endswith("4, Enter, D")
         await stage.press("left", "D")
-        assert (stage.app.dashboard, stage.app.slide_scene().notice) == (None, NOT_RUNNING)
+        assert stage.app.dashboard is None
+        assert stage.app.slide_scene().notice == "this slide isn't running; press N, and then D"
         await stage.press("N", "D")
         assert "D q to slide 2" in stage.terminal_text
 
