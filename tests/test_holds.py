@@ -66,6 +66,17 @@ def test_dead_member_stays_on_the_ring_until_the_hold_ends(world) -> None:
     assert victim not in snapshot(world, peer).ring.members
 
 
+@pytest.mark.parametrize(("remaining", "is_removed"), [(("hint-expiry",), True), ((), False)])
+def test_hold_that_releases_only_the_removal_skips_its_timeout(remaining, is_removed) -> None:
+    membership = replace(QUICK.membership, evict_after_us=60 * SECOND)
+    world = World(5, config=replace(QUICK, membership=membership))
+    world.until(world.agreed, 5, "a ring")
+    world.run(1)
+    victim, peer = miss_write(world, ("hint-expiry", "removal"))
+    wait(world, 1, remaining)
+    assert (victim not in snapshot(world, peer).ring.members) == is_removed
+
+
 def test_held_hint_is_delivered_after_its_usual_expiry(world) -> None:
     victim, _ = miss_write(world, ALL_TIMERS)
     world.start(victim)

@@ -6,15 +6,9 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from cluster.config import ArchitectureName
-from cluster.experiments.compare.results import ScheduleName
 from cluster.values.members import NodeId
 from tui.status.stories.story import CausalTrace
 from tui.view.key_operation import KeyOperation
-
-COMPARED_SCHEDULE: Final[ScheduleName] = "split-2-3"
-"""The fault that the guided demo gives to each design."""
-COMPARED_DESIGNS: Final[tuple[ArchitectureName, ...]] = ("majority", "failover", "masterless")
-"""The designs of the guided demo, in the order of its steps."""
 
 
 class Omissions(NamedTuple):
@@ -55,23 +49,19 @@ class StepPicture(NamedTuple):
     """The pictures that a step draws in place of the usual ones."""
 
     marks_hash: bool = False
-    """Whether the ring marks the position of the followed key's hash."""
-    names_stages: bool = False
-    """Whether each stage of the Recovery view has its plain words below it, and no figure."""
+    """Whether the ring marks the followed key's hash, and its ranking replaces the messages."""
     counts_replicas: bool = False
     """Whether the cards have each node's number of partitions below them."""
     contrasts_outdated: bool = False
     """Whether the cards contrast a replica that awaits its repair with the other replicas."""
     draws_lost_hint: bool = False
     """Whether the Messages panel draws a missed write, the loss of its hint, and the return."""
-    omits_messages: bool = False
-    """Whether the Messages panel stays empty, because its arrows would repeat an earlier step."""
     explains_siblings: bool = False
     """Whether the Keys tab has only the cards and the history of the siblings."""
     explains_join: bool = False
     """Whether the Ring tab says why the latest join moved so little."""
     designs: tuple[ArchitectureName, ...] = ()
-    """The designs that the Compare tab draws as rows of nodes."""
+    """The designs that the Compare tab draws with their stories of the cart."""
     states_choice: bool = False
     """Whether the Compare tab says what each of `designs` gives up during a split."""
 

@@ -2081,7 +2081,8 @@ components:
           items:
             type: string
           description: 'For `hold`, the timers to suspend: `removal`, `hint-expiry` or `anti-entropy`. An empty
-            list ends the hold.'
+            list ends the hold. If a hold continues without `removal`, the removal of each dead member becomes due
+            at once.'
       required:
       - command
     Fault:

@@ -16,7 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.config import MS, TimeUs
-from cluster.experiments.compare.results import Comparison
+from cluster.experiments.compare.cart_story import CartStory
 from masterless_addons.site.arrivals import ArrivalDelay
 from masterless_addons.site.content import (
     Card,
@@ -29,13 +29,12 @@ from masterless_addons.site.content import (
 from masterless_addons.site.page_app import PageApp
 from masterless_addons.site.step_pictures import cluster_picture, step_figure
 from masterless_addons.site.svg import Markup
-from tui.dashboard.compare_player import with_comparison_result
 from tui.dashboard.path.model import Step
 from tui.dashboard.path.moves import Move
 from tui.dashboard.path.narration import narrate, possible_outcomes, summary_outcome
 from tui.dashboard.path.outcomes import Outcome, filled, first_happened
 from tui.dashboard.path.progress import Run
-from tui.dashboard.path.remarks import countdown_texts, position_texts
+from tui.dashboard.path.remarks import position_texts
 from tui.dashboard.path.situation import Situation, needed_repairs
 from tui.dashboard.selection import open_screen
 from tui.draw.cluster_diagram import ClusterDiagram
@@ -50,8 +49,6 @@ COMPARISON_FILE: Final = Path("/app/comparison.msgpack")
 """The results of the last experiment, which the build has simulated."""
 SPEED: Final = 2.5
 """Simulated seconds per real second between two captions. A higher speed would sample the traces."""
-_COUNTDOWN_SPEED: Final = 8.0
-"""The speed while the nodes only wait for the removal of a dead node."""
 _REPORTS_US: Final = 500 * MS
 """Time after a result in which the nodes report the messages that led to it."""
 _OFFER_CHARACTERS: Final = 44
@@ -70,7 +67,6 @@ class ExperimentPlayer:
         self._app, self._source, self._arrivals = app, source, arrivals
         self._runner, self._progress = app.experiments, app.experiments.progress
         self._runner.attach_writer(source, may_wipe=True, may_hold=True)
-        self._progress.has_recovery_view = False
         self._pages: list[StepPage] = []
         self._index = 0
         """The position of the displayed page. It is past the last page while the time runs."""
@@ -101,8 +97,8 @@ class ExperimentPlayer:
         app = self._app
         if not self.is_playing:
             self._progress.passed.clear()  # The introduction leads to the first experiment.
-            comparison = msgspec.msgpack.decode(COMPARISON_FILE.read_bytes(), type=Comparison)
-            app.compare.state = with_comparison_result(app.compare.state, comparison)
+            carts = msgspec.msgpack.decode(COMPARISON_FILE.read_bytes(), type=tuple[CartStory, ...])
+            app.compare.state = replace(app.compare.state, carts=carts)
         app.state.selection = replace(app.state.selection, selected=None)
         app.state.show_notice("")
         self._runner.start(StartExperiment(name, waits_for_key=True), app.displayed_scene())
@@ -172,11 +168,8 @@ class ExperimentPlayer:
         self._app.state.request_repaint()
 
     def _speed(self, run: Run) -> float:
-        if run.wait.caption is None:
-            return SPEED
-        if self._source.now < run.step_began + run.wait.shortest_us:
-            return 1  # The visitor is reading that caption.
-        return _COUNTDOWN_SPEED if countdown_texts(self._app.displayed_scene()) else SPEED
+        is_reading = self._source.now < run.step_began + run.wait.shortest_us
+        return 1 if run.wait.caption is not None and is_reading else SPEED
 
     def _show_onset(self, run: Run) -> None:
         """Add the page of a move's onset as soon as the runner has injected the move's fault."""

@@ -17,7 +17,6 @@ from tui.draw.node_box import NodeBox, StoredValue
 from tui.explain.followed import followed_copies
 from tui.explain.fork_picture import ForkPicture, VersionCard, fork_picture
 from tui.explain.guided_rows import lost_hint_rows
-from tui.guided import COMPARED_SCHEDULE
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.client import with_stale_result
 from tui.view.format import capitalized
@@ -79,8 +78,8 @@ def step_figure(scene: Scene) -> Markup | None:
     if scene.narration is not None and (lessons := scene.narration.summary):
         rows = [Row(capitalized(technique), problem, "accent") for problem, technique in lessons]
         return table_figure("Each technique, and the problem that it solves", rows)
-    if wanted.designs and (comparison := scene.compare.found.get(COMPARED_SCHEDULE)) is not None:
-        return designs_figure(comparison, wanted.designs)
+    if stories := [each for each in scene.compare.carts if each.design in wanted.designs]:
+        return designs_figure(stories, states_choice=wanted.states_choice)
     if wanted.explains_siblings and Situation(scene.view, scene.now).has_siblings():
         fork = fork_picture(scene.view, scene.inspection, scene.now, is_brief=True)
         if fork is not None:

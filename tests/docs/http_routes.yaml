@@ -381,7 +381,7 @@ schemas:
     partitions: ["[integer]?", "For `accept-loss`, the partitions whose empty start to accept (default: all)."]
     partition: ["integer?", "For `transfer`, the number of the partition."]
     do: ["string?", "For `transfer`, either `cancel` or `resume`."]
-    timers: ["[string]?", "For `hold`, the timers to suspend: `removal`, `hint-expiry` or `anti-entropy`. An empty list ends the hold."]
+    timers: ["[string]?", "For `hold`, the timers to suspend: `removal`, `hint-expiry` or `anti-entropy`. An empty list ends the hold. If a hold continues without `removal`, the removal of each dead member becomes due at once."]
   Fault:
     kind: [string, "The action: `cut`, `loss`, `delay` or `heal`."]
     peers: ["[string]?", "The peers whose links are affected (default: all peers)."]

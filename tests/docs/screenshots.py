@@ -341,7 +341,7 @@ def screenshots() -> dict[str, Frame]:
         name: paint_screen(screen, scene, *SIZES.get(name, (WIDTH, HEIGHT)))
         for name, screen, scene in scenes()
     }
-    first_screen, *_, missed_write, _stages, _delivery = presented_steps("c")
+    first_screen, *_, missed_write, _delivery = presented_steps("c")
     frames |= {"start": first_screen.result, "hint": missed_write.result}
     frames["stale-read"] = stale_read_frame()
     return frames | asyncio.run(talk_frames())

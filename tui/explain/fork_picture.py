@@ -99,9 +99,10 @@ def fork_picture(
 
 def _brief_picture(picture: ForkPicture, fork: Fork) -> ForkPicture:
     """Add up the counters of each node. Two that both differ stay apart, because a sum would hide which
-    version is ahead.
+    version is ahead. Omit the place of a successor that doesn't exist yet.
     """
-    picture = picture._replace(cause="", resolution="", resolved_at=None)
+    later = tuple(card for card in picture.later if card.values) or picture.later
+    picture = picture._replace(later=later, cause="", resolution="", resolved_at=None)
     contexts = [card.context for card in picture.cards if card.context]
     differing = [
         actor for actor in picture.counters if len({each.get(actor) for each in contexts}) > 1

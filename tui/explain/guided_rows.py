@@ -10,7 +10,6 @@ from typing import Final, TypeVar
 
 from cluster.values.members import NodeId
 from tui.explain.meaning import MarkKind, Meaning
-from tui.explain.pictures.hints import traced_writes, write_rows
 from tui.explain.pictures.key_repairs import loss_meaning
 from tui.explain.pictures.model import Stage, stage_of
 from tui.explain.write_steps import Remark, Step, is_counted_copy, steps_of, with_merged_copies
@@ -83,6 +82,12 @@ def _has_kind(mark: Step | Remark | None, kind: MarkKind) -> bool:
     return mark is not None and mark.meaning is not None and mark.meaning.kind == kind
 
 
+def is_late_ack(step: Step) -> bool:
+    """Return whether a row is an ack that arrived, and that the quorum didn't count."""
+    is_ack = step.meaning is not None and step.meaning.code in REPLICA_RESPONSES
+    return is_ack and not is_counted_copy(step) and step.links[0].ending == "arrived"
+
+
 def with_all_copies(write: tuple[Step, ...]) -> list[Step]:
     """Return a write whose acks are one row, with a mark on every node that has confirmed its copy.
     The row therefore doesn't depend on which ack came too late for the quorum.
@@ -94,8 +99,7 @@ def with_all_copies(write: tuple[Step, ...]) -> list[Step]:
     own = [row for row in rows if not row.links and _has_kind(row.remark, "copy")]
     late = [row.remark.node for row in own if row.remark is not None]
     for step in write:
-        is_ack = step.meaning is not None and step.meaning.code in REPLICA_RESPONSES
-        if is_ack and not is_counted_copy(step) and step.links[0].ending == "arrived":
+        if is_late_ack(step):
             late.append(step.links[0].source)
     counted = rows[merged[0]].marks
     marks = (counted[0]._replace(node=node, meaning=Meaning("copy")) for node in late)
@@ -104,7 +108,7 @@ def with_all_copies(write: tuple[Step, ...]) -> list[Step]:
 
 
 def lost_hint_rows(view: ClusterView, now: int) -> tuple[Step, ...]:
-    """Return the followed key's missed write, the loss of its hint, and the return of its replica."""
+    """Return the followed key's absent replica, its hint, the loss of that hint, and the return."""
     for incident in reversed(incident_accounts(view, now)):
         stage = stage_of(view, incident, "hints")
         if stage.lost_hint is not None and incident.stage("back").began:
@@ -115,9 +119,13 @@ def lost_hint_rows(view: ClusterView, now: int) -> tuple[Step, ...]:
 def _history_of_lost_hint(stage: Stage) -> tuple[Step, ...]:
     hint = stage.lost_hint
     assert hint is not None
-    write = with_all_copies(write_rows(stage.view, traced_writes(stage)[-1:]))
-    labels = "✕ loses its disk and the hint", "✕ loses the hint", "✕ hint"
-    loss = Remark(hint.holder, labels, "bad", True, loss_meaning(hint))
-    labels = "returns without the write", "returns"
-    back = Remark(hint.target, labels, "warn", True, Meaning("running", (hint.target,)))
-    return *write, Step(marks=(loss,), at=hint.lost_at), Step(marks=(back,))
+    down = Remark(hint.target, ("is down",), "bad", True, Meaning("stopped", (hint.target,)))
+    kept = Remark(hint.holder, ("has hint",), "warn", True, Meaning("fallback", about=hint.target))
+    loss = Remark(hint.holder, ("✕ wiped",), "bad", True, loss_meaning(hint))
+    back = Remark(hint.target, ("returns",), "warn", True, Meaning("running", (hint.target,)))
+    return (
+        Step(marks=(down,), at=stage.record.began),
+        Step(marks=(kept,)),
+        Step(marks=(loss,), at=hint.lost_at),
+        Step(marks=(back,)),
+    )

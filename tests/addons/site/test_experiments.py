@@ -71,10 +71,10 @@ def held_timers(visit: Visit) -> tuple[str, ...]:
 async def test_the_introduction_leads_through_all_experiments_to_the_summary(monkeypatch) -> None:
     monkeypatch.setattr(arrivals, "TRAVEL_S", 0)
     async with visiting() as visit:
-        steps = await read_steps(visit, "introduction", 30)
+        steps = await read_steps(visit, "introduction", 31)
         positions = [step.card.caption for step in steps]
         lengths = {"Introduction": 3}
-        lengths |= {f"Experiment {n} of 6": count for n, count in enumerate((5, 8, 4, 3, 2, 4), 1)}
+        lengths |= {f"Experiment {n} of 6": count for n, count in enumerate((5, 8, 5, 3, 2, 4), 1)}
         expected = [
             f"{name} · step {n + 1} of {count}"
             for name, count in lengths.items()
@@ -82,7 +82,7 @@ async def test_the_introduction_leads_through_all_experiments_to_the_summary(mon
         ]
         assert positions == [*expected, "Summary"]
         assert len({step.card.title for step in steps}) == len(steps)
-        assert len(visit.cluster.experiments.progress.learned) == 6
+        assert len(visit.cluster.experiments.progress.learned) == 9
         assert "Consistent hashing" in steps[-1].picture
         assert steps[-2].picture.count('class="wall"') == 3
         await turn_page(visit)
@@ -120,9 +120,9 @@ async def test_the_join_marks_the_replicas_that_moved_and_leads_to_the_compariso
     async with visiting() as visit:
         joined, _, majority = await read_steps(visit, "add", 3)
         assert joined.picture.count('"replica new"') == 5
-        assert "4 moved to n6, and 1 between" in str(joined.card)
+        assert "4 moved to n6, and 1 more" in str(joined.card)
         assert majority.card.title == outcomes.MAJORITY.headline
-        assert majority.picture.count("no writes") == 2
+        assert ">jam REFUSED<" in majority.picture
 
 
 async def test_back_shows_an_earlier_step_and_changes_nothing() -> None:
@@ -225,7 +225,7 @@ def repairs_of(session: WatchSession, key: str) -> dict[str, list[str]]:
 async def test_a_link_from_an_experiment_has_the_senders_values_and_repairs(monkeypatch) -> None:
     monkeypatch.setattr(arrivals, "TRAVEL_S", 0)
     async with visiting() as sender:
-        steps = await read_steps(sender, "split", 10)
+        steps = await read_steps(sender, "split", 11)
         assert steps[-1].card.title == outcomes.REPAIRED_BY_READ.headline
         sender.send("button", "share")
         await sender.until(lambda: sender.shared)

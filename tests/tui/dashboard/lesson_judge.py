@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from cluster.messages import GetRequest, PutRequest
 from cluster.store.ring import key_hash, partition_of
-from tests.tui.dashboard.obedient_reader import ReaderRun, short_comparison
+from tests.tui.dashboard.obedient_reader import ReaderRun, simulated_carts
 from tests.tui.truth.picture_judge import purpose_of
 from tests.tui.truth.wiretap import values_of
 
@@ -19,7 +19,7 @@ EXPLANATIONS = {
     r"\bsloppy\b": r"Sloppy quorum: ",
     r"\bhints?\b": r"a hint: a copy",
     r"\bhandoff\b": r"Hinted handoff: ",
-    r"\bstale\b": r"Stale read: |stale reads \(old values\)",
+    r"\bstale\b": r"Stale read: ",
     r"\bconcurrent\b": r"Concurrent writes: ",
     r"\bsiblings?\b": r"Siblings: ",
     r"\bversion vectors?\b": r"Version vector: ",
@@ -31,13 +31,13 @@ EXPLANATIONS = {
     r"\bconsistent hashing\b": r"Consistent hashing: ",
     r"\bmaster\b": r"master(:| is) one node|cluster without a master",
     r"\bsplit brain\b": r"Split brain: ",
-    r"\backs?\b": r"(confirmed that with|sent) an ack",
+    r"\backs?\b": r"(confirmed that with|sent) an ack|confirm \(ack\)",
     r"\bcoordinator\b": r"the coordinator of",
     r"\bfallback\b": r"fallback node n\d keeps a hint",
-    r"\bgossip\b": r"called gossip|\(gossip\)",
+    r"\bgossip\b": r"(?!)",
     r"\btombstone\b": r"(?!)",
 }
-"""Each term, and the words that explain it. The strip has no explanation of the last one."""
+"""Each term, and the words that explain it. The strip has no explanation of the last two."""
 
 
 def unexplained_terms(strips: Iterable[str]) -> list[str]:
@@ -74,17 +74,20 @@ class LessonJudge:
             "siblings": (r"[Ee]ach replica kept both (\w+) and (\w+)", self._all_store),
             "read of siblings": (r"and got both (\w+) and (\w+)", self._client_got),
             "merge": (r"(?:and wrote|write of) (\w+\+\w+)", self._all_store),
-            "lost hint": (r"(?s)(n\d) (?:was down and )?missed (\w+)\W+(?:and )?(n\d) (?:kept|lost) the hint.*still has ([\w+]+)", self._lost_hint),
+            "second hint": (r"(n\d) is down and has missed (\w+), so (n\d) keeps a hint", self._has_hint),
+            "lost hint": (r"(?s)(n\d) lost its disk before (n\d) returned.*hint with (\w+).*still has ([\w+]+)", self._lost_hint),
             "read repair": (r"(n\d) answered with the old [\w+]+, but .*client (?:still )?got (\w+)", self._got_repair),
             "unread": (r"(n\d) also missed a write", self._lacks_unread_key),
             "anti-entropy": (r"(n\d) received (\w+) from (n\d), although", self._got_difference),
             "fewer replicas": (r"(n\d) stays dead\W+(?:It stored|so) (\d+) of the (\d+) partitions", self._owns),
-            "rebuild": (r"(n\d) was removed, and .*[Tt]he cart has (\d) replicas again", self._is_replaced),
+            "rebuild": (r"(n\d) was removed from the ring.*The cart is now on ([^.]+)\.", self._is_replaced),
             "return": (r"(n\d) is a member again, and has copied", self._has_returned),
-            "join": (r"Of (?:the )?(\d+) replicas\D*, (\d+) moved to (n\d)(?:, and (\d+))?", self._have_moved),
+            "join": (r"Of (?:the )?(\d+) replicas(?: \(.*\))?, (\d+) moved to (n\d)(?:, and (\d+))?", self._have_moved),
             "moves": (r"(\d+) of the (\d+) replicas stayed", self._have_stayed),
-            "failover": (r"lost (\d+) saved writes", self._is_lost_by_failover),
-            "masterless": (r"lost (?:no write|none), but had (\d+) stale", self._is_stale_in_masterless),
+            "version vector": (r"(?:(\w+) has (n\d):(\d+): it has seen|(n\d):(\d+) means that (\w+) has)", self._has_seen),
+            "majority": (r"the small side has no .* so it refuses all", self._is_refused_by_majority),
+            "failover": (r"(?:heal discarded|master's data, although) (\w+)", self._is_lost_by_failover),
+            "masterless": (r"the heal kept (?:both )?(\w+) and (\w+)", self._are_kept_by_masterless),
         }  # fmt: skip
 
     def check_strip(self) -> None:
@@ -183,7 +186,7 @@ class LessonJudge:
     def _all_store(self, *values: str) -> bool:
         return all(sorted(self.run.stored(name)) == sorted(values) for name in self._replicas())
 
-    def _lost_hint(self, node: str, value: str, holder: str, old: str) -> bool:
+    def _lost_hint(self, holder: str, node: str, value: str, old: str) -> bool:
         is_outdated = node in self._nodes() and self.run.stored(node) == [old]
         return is_outdated and self._holders(value) == self._replicas() - {holder, node}
 
@@ -205,11 +208,10 @@ class LessonJudge:
     def _got_repair(self, node: str, value: str) -> bool:
         return self._was_delivered(node, value, "read repair") and self._client_got(value)
 
-    def _is_replaced(self, node: str, count: str) -> bool:
+    def _is_replaced(self, node: str, replicas: str) -> bool:
         is_owner = any(name == node for _, name in self._owners())
-        return not is_owner and sum(
-            bool(self.run.stored(name)) for name in self._replicas()
-        ) == int(count)
+        named = set(re.findall(r"n\d", replicas))
+        return not is_owner and named == self._replicas() and all(map(self.run.stored, named))
 
     def _has_returned(self, node: str) -> bool:
         values = {tuple(self.run.stored(name)) for name in self._replicas()}
@@ -228,12 +230,24 @@ class LessonJudge:
         owners = self._owners()
         return (int(count), int(total)) == (len(owners & self._owners_before_join), len(owners))
 
-    def _measures(self, design: str):
-        return next(row.measures for row in short_comparison().rows if row.architecture == design)
+    def _has_seen(self, *groups: str | None) -> bool:
+        """Count the cart's writes that the clients have sent through a node."""
+        node, count = groups[1:3] if groups[0] else groups[3:5]
+        calls, key = self.run.wiretap.calls, self.run.wiretap.key
+        puts = [each for each in calls if isinstance(each.request, PutRequest)]
+        return sum(each.request.key == key and each.node == node for each in puts) == int(count)
 
-    def _is_lost_by_failover(self, count: str) -> bool:
-        return self._measures("failover").lost_count == int(count)
+    def _story(self, design: str):
+        return next(each for each in simulated_carts() if each.design == design)
 
-    def _is_stale_in_masterless(self, count: str) -> bool:
-        measures = self._measures("masterless")
-        return (measures.stale_count, measures.lost_count) == (int(count), 0)
+    def _is_refused_by_majority(self) -> bool:
+        side = self._story("majority").small
+        return (side.masters, side.read, side.answer) == ((), None, "refused")
+
+    def _is_lost_by_failover(self, value: str) -> bool:
+        story = self._story("failover")
+        is_saved = (story.small.value, story.small.answer) == (value, "saved")
+        return is_saved and value not in story.after
+
+    def _are_kept_by_masterless(self, *values: str) -> bool:
+        return sorted(self._story("masterless").after) == sorted(values)

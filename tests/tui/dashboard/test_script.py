@@ -81,7 +81,7 @@ def all_templates() -> set[str]:
 
 
 def is_text_field(field: str) -> bool:
-    """Return whether a field, such as `at.designs[failover].lost`, leads to a string or a number."""
+    """Return whether a field, such as `at.carts[failover].before`, leads to a string or a number."""
     first, *names = re.split(r"\.|(?=\[)", field)
     kind = Situation
     for name in names:
@@ -104,7 +104,7 @@ def test_every_field_of_a_template_exists() -> None:
 
 
 @pytest.mark.parametrize(
-    "field", ["at.vicitm", "victim", "at.has_hint", "at.replicas", "at.designs[failover].lots"]
+    "field", ["at.vicitm", "victim", "at.has_hint", "at.replicas", "at.carts[failover].lots"]
 )
 def test_check_of_the_fields_rejects_a_mistake(field) -> None:
     assert not is_text_field(field)

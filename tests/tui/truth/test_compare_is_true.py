@@ -16,7 +16,6 @@ from cluster.values.versions import EMPTY, Versions
 from tests.tui.screens.step_pictures import LARGE, LOW, SMALL, in_step
 from tests.tui.truth.number_checks import is_rounded, panels
 from tests.tui.truth.wiretap import Call
-from tui.guided import COMPARED_DESIGNS, COMPARED_SCHEDULE, StepPicture
 from tui.scene import CompareState, Scene
 from tui.screens.registry import paint_screen
 from tui.view.model import ClusterView
@@ -36,7 +35,6 @@ class Witness:
         self.served: list[Call] = []
         self.failed_reads: list[Call] = []
         self.master_counts: list[tuple[int, int]] = []
-        self.masters: list[tuple[int, set[str]]] = []
         self.moved = 0
         self._began, self._ask = self.world.now, self.world.ask
         self._ring = self.first_ring = self.world.hosts["n5"].node.placement.ring
@@ -70,8 +68,6 @@ class Witness:
     def _look_at_nodes(self, _fact) -> None:
         nodes = [host.node for host in self.world.hosts.values() if host.node]
         self.master_counts.append((self.world.now, sum(n.policy.rule().leads for n in nodes)))
-        leading = {node.name for node in nodes if node.policy.rule().leads}
-        self.masters.append((self.world.now - self._began, leading))
         ring = self.world.hosts["n5"].node.placement.ring
         if ring is not self._ring:
             pairs = zip(self._ring.owners, ring.owners, strict=True)
@@ -131,37 +127,6 @@ def witnesses(monkeypatch: pytest.MonkeyPatch) -> list[Witness]:
 
     monkeypatch.setattr(ScheduledClients, "start", start_with_witness)
     return witnesses
-
-
-@pytest.mark.wording
-@pytest.mark.parametrize("design", COMPARED_DESIGNS)
-def test_cards_of_the_guided_demo_are_true(design, witnesses: list[Witness]) -> None:
-    comparison = compare_architectures(COMPARED_SCHEDULE, 1, [design], duration_us=DURATION_US)
-    state = CompareState(found={COMPARED_SCHEDULE: comparison})
-    scene = in_step(Scene(ClusterView(), 0, compare=state), StepPicture(designs=(design,)))
-    (witness,), (began, ended) = witnesses, comparison.hurt_us
-    names = "n1", "n2", "n3", "n4", "n5"
-
-    def counts(calls: list[Call]) -> list[int]:
-        return [sum(c.node == name and began <= c.at < ended for c in calls) for name in names]
-
-    def figures(row: str) -> list[int]:
-        return [int(figure) for figure in re.findall(r"\d+", row)[: len(names)]]
-
-    masters = [leading for at, leading in witness.masters if at < ended][-1]
-    headings = [f"{name} master" if name in masters else name for name in names]
-    assert comparison.rows[0].writer_count == sum(map(bool, counts(witness.saved)))
-    for size in (LARGE, SMALL, LOW):
-        text = "\n".join(paint_screen("compare", scene, *size).lines())
-        saved, failed = re.findall(r"(?:saved writes|failed reads)(.*)", text)
-        assert figures(saved) == counts(witness.saved)
-        assert figures(failed) == counts(witness.failed_reads)
-        assert re.findall("[✓✕]", saved) == ["✓" if n else "✕" for n in figures(saved)]
-        assert f" {sum(map(witness.is_lost, witness.saved))} lost write" in text
-        assert f" {sum(map(witness.is_stale, witness.served))} stale read" in text
-        assert ("split brain" in text) == (len(masters) > 1)
-        if size == LARGE:
-            assert " ".join([*headings[:2], "┃", *headings[2:]]) in " ".join(text.split())
 
 
 @pytest.mark.wording

@@ -10,6 +10,8 @@ class FailureCount:
     """A running total, because a user can wait for longer than the view keeps its samples."""
 
     def __init__(self) -> None:
+        self.latest_at = 0
+        """The time of the latest sample that has a failure."""
         self._at_nodes = 0
         self._at_clients = 0
         self._has_failed_write = False
@@ -45,6 +47,8 @@ class FailureCount:
                     break
                 self._at_nodes += sample.rates.key_requests.failed
                 self._without_quorum += sample.rates.failed
+                if sample.rates.key_requests.failed:
+                    self.latest_at = max(self.latest_at, sample.at)
             if node.samples:
                 self._counted_until[name] = max(counted_until, node.samples[-1].at)
         counted_until = max(since, self._clients_counted_until)
@@ -52,4 +56,6 @@ class FailureCount:
             if writes.at <= counted_until:
                 break
             self._at_clients += writes.failed
+            if writes.failed:
+                self.latest_at = max(self.latest_at, writes.at)
             self._clients_counted_until = max(self._clients_counted_until, writes.at)

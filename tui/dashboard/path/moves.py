@@ -135,10 +135,6 @@ class Experiment:
     def without_holds(self) -> Experiment:
         return replace(self, moves=tuple(move for move in self.moves if not move.needs_hold))
 
-    def without_recovery_view(self) -> Experiment:
-        moves = (move for move in self.moves if not move.picture.names_stages)
-        return replace(self, moves=tuple(moves))
-
     def step_of(self, index: int) -> range:
         """Return the indexes of the moves that share their key press with a move."""
         first = max(each for each in range(index + 1) if self.moves[each].key is not None)

@@ -259,8 +259,8 @@ def _hints_total(stage: Stage, delivered: Sequence[Report]) -> list[Step]:
     variants = [f"{amount}, from {who(meaning.nodes)}", amount, count]
     if meaning.code == OTHER_CLIENTS:
         variants[:1] = (
-            f"{amount}, mostly for other clients",
-            f"{count}, mostly for other clients",
+            f"{amount}, mostly of other keys",
+            f"{count}, mostly of other keys",
         )
     at = max(each.last_at for each in delivered)
     if not stage.is_complete:

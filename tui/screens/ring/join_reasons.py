@@ -27,6 +27,7 @@ from tui.view.format import capitalized, counted, joined
 from tui.view.text_width import pad_to_width, text_width
 
 _FIXED: Final = "The number of partitions is fixed, so no key changed its partition."
+_SCOPE: Final = "The next nodes store the other replicas, and both bars count all replicas."
 _WIDTH_MIN: Final = 24
 _ROW_LABEL_WIDTH: Final = len("before ")
 _NAME_WIDTHS: Final = (11, 7, 5)
@@ -93,7 +94,8 @@ def paint_join_reasons(frame: Frame, scene: Scene, box: Box, result: JoinResult)
         [text(_moves_text(scene, result))],
     ]
     rows_left = inner.height - BAR_ROWS - sum(part.height for each in paragraphs for part in each)
-    notes = [text(variant, "muted") for variant in modulo_texts(result)]
+    variants = modulo_texts(result)
+    notes = [text(each, "muted") for each in (f"{variants[0]} {_SCOPE}", *variants)]
     paragraphs.append([bars, next((n for n in notes if n.height <= rows_left), notes[-1])])
     heights = [sum(part.height for part in paragraph) for paragraph in paragraphs]
     spare_rows = inner.height - sum(heights)
@@ -116,7 +118,7 @@ def _rule_text(partition: int, rankings: tuple[_Ranking, _Ranking]) -> str:
     count = len(rankings[-1].replicas)
     winners, store = ("the top node", "stores") if count == 1 else (f"the top {count}", "store")
     rule = f"Each partition ranks the nodes by a hash. {capitalized(winners)} with room {store} it."
-    return f"{rule} In partition {partition} ({KEY_MARK}):"
+    return f"{rule} Here, {KEY_MARK} is partition {partition}:"
 
 
 def _moves_text(scene: Scene, result: JoinResult) -> str:

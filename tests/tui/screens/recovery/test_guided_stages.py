@@ -19,11 +19,10 @@ from tui.guided import StepPicture
 from tui.scene import Scene
 from tui.screens.recovery.panel import paint_guided_stages, paint_recovery_panel
 from tui.screens.registry import paint_screen
-from tui.status.text.stage_text import TERMS
 
 pytestmark = pytest.mark.wording
 
-USUAL, NAMING = StepPicture(), StepPicture(names_stages=True)
+USUAL = StepPicture()
 RETURN = "kill n1", 2, "start n1", 3
 
 
@@ -47,17 +46,6 @@ def rows(scene: Scene, picture: StepPicture = USUAL, size: tuple[int, int] = (12
     frame = Frame(*size)
     paint_guided_stages(frame, in_step(scene, picture), Box(0, 0, *size))
     return frame.lines()
-
-
-@pytest.mark.parametrize("steps", [(), ("kill n1", 2)], ids=["idle", "incident"])
-def test_introduction_has_plain_words_below_every_stage(steps: tuple[str | int, ...]) -> None:
-    _, titles, words, _ = rows(scene_after(*steps), NAMING)
-    shown = [TERMS[name] for name in STAGES if TERMS[name].title in titles]
-    assert len(shown) == 9
-    for stage in shown:
-        middle = titles.index(stage.title) + len(stage.title) // 2
-        assert any(0 <= middle - words.find(each) < len(each) for each in stage.captions), stage
-    assert not any(character.isdigit() for character in words)
 
 
 def test_idle_stages_of_other_steps_have_no_words() -> None:

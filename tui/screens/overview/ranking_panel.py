@@ -1,0 +1,39 @@
+"""The guided demo's panel with the ranking that chooses the replicas of the followed key."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, paint_panel
+from tui.explain.ring_state import ring_state
+from tui.scene import Scene
+from tui.screens.panels.score_bars import paint_score_bars
+from tui.screens.panels.wrapping import wrap
+from tui.screens.ring.hash_marks import hashed_location
+from tui.status.state.placement_rule import Ranking, partition_ranking
+
+_EXPLANATIONS: Final = (
+    "Any node can compute a score: hash(partition, node).",
+    "A fallback node stands in if a replica is down.",
+    "A node without room, at its load limit, is skipped.",
+)
+
+
+def ranking_of_step(scene: Scene) -> Ranking | None:
+    """Return the ranking of the partition whose key the current step hashes, if it hashes one."""
+    location, ring = hashed_location(scene), ring_state(scene).table
+    if location is None or ring is None:
+        return None
+    return partition_ranking(scene.view, ring, location.partition)
+
+
+def paint_ranking_panel(frame: Frame, scene: Scene, box: Box, ranking: Ranking) -> None:
+    """Draw a bar for each node, and the explanations below the bars."""
+    inner = paint_panel(frame, box, "The ranking of the cart's partition")
+    lines = [line for each in _EXPLANATIONS for line in wrap(each, inner.width)]
+    bar_rows = min(len(ranking.scores), inner.height - len(lines))
+    margin = int(inner.height >= bar_rows + len(lines) + 2)
+    bars, below = inner.split_top(margin)[1].split_top(bar_rows)
+    paint_score_bars(frame, scene, bars, ranking)
+    frame.write_lines(below.x, below.y + margin, lines, "muted")
