@@ -1,0 +1,163 @@
+"""Tests that the keys on the speaker's page answer its questions, at the size of a projector.
+
+The tests press the keys of each table row on the Q & A slide, and look for the row's bold texts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import NamedTuple
+from unittest.mock import patch
+
+import pytest
+from textual.events import Key
+from textual.keys import _character_to_key
+
+from cluster.config import MS, SECOND
+from talk.cli import BUNDLED_DECK, bundled_outline
+from talk.deck.model import is_in_main_sequence
+from talk.stage.app import StageApp, StageOptions
+from talk.stage.pair_worker import ExperimentWorkers
+from talk.stage.performance import RunningTalk
+from talk.stage.recorded import load_experiment_results
+from talk.stage.simulated import SimulatedBackend
+from tui.commands import parse_command
+
+PAGE = Path(__file__).parents[2] / "docs" / "guide" / "give-the-talk.md"
+DECK = bundled_outline().deck
+Q_AND_A = max(slide.number for slide in DECK.slides if is_in_main_sequence(slide))
+SIZE = (80, 24)
+PRESSES_MAX = 20
+NAMED_KEYS = {"Enter": "enter", "Space": " ", "Tab": "tab", "↓": "down"}
+TICK_US = 500 * MS
+PAUSE_US = 8 * SECOND
+"""The time for which the speaker talks at a comma, while the dashboard is open."""
+TICKS_MAX = 120
+
+
+class Answer(NamedTuple):
+    question: str
+    steps: list[list[str]]
+    """The code spans between the commas, at which the speaker waits."""
+    texts: list[str]
+    """The texts that the speaker points at."""
+
+    @property
+    def needs_elixir(self) -> bool:
+        return self.steps[0][0] == "E"
+
+
+def read_answers() -> list[Answer]:
+    rows = re.findall(r"(?m)^\| (.+) \| (`.+`) \| (.+) \|$", PAGE.read_text("utf-8"))
+    return [
+        Answer(
+            question,
+            [re.findall(r"`(.+?)`", step) for step in re.split(r"(?<=`), ", keys)],
+            re.findall(r"\*\*(.+?)\*\*", result),
+        )
+        for question, keys, result in rows
+    ]
+
+
+def presses(spans: list[str]) -> list[str]:
+    return [key for span in spans for key in ([NAMED_KEYS[span]] if span in NAMED_KEYS else span)]
+
+
+ANSWERS = read_answers()
+
+
+def question_of(answer: Answer) -> str:
+    return answer.question
+
+
+@asynccontextmanager
+async def open_q_and_a() -> AsyncGenerator[StageApp]:
+    records = load_experiment_results(BUNDLED_DECK.with_suffix(".pairs.json"))
+    workers = ExperimentWorkers(StageOptions().seed)
+    workers.preload_results(records.values())
+    talk = RunningTalk(DECK, SimulatedBackend(workers.seed, workers), unattended=True)
+    app = StageApp(talk, StageOptions(start=Q_AND_A - 1), {})
+    try:
+        with patch.object(app.films, "start_simulations"):
+            async with app.run_test(size=SIZE):
+                await finish_step(app)
+                yield app
+    finally:
+        await talk.stop()
+    assert app.failure is None
+
+
+async def tick(app: StageApp) -> None:
+    await asyncio.sleep(TICK_US / SECOND)
+    await app.performance.wait_until_idle()
+    await app.performance.backend.pass_time(TICK_US)
+    app.tick()
+
+
+async def finish_step(app: StageApp) -> None:
+    for _ in range(TICKS_MAX):
+        await tick(app)
+        if app.performance.director.wait_reason() in ("key", "end"):
+            return
+    pytest.fail(f"slide {app.performance.director.slide.number} is stuck")
+
+
+async def press(app: StageApp, keys: list[str]) -> None:
+    for key in keys:
+        event = Key(_character_to_key(key), key) if len(key) == 1 else Key(key, None)
+        await app.on_event(event)
+        await asyncio.sleep(0.1)
+
+
+async def pause(app: StageApp) -> None:
+    await finish_step(app)
+    if app.dashboard is not None:
+        for _ in range(PAUSE_US // TICK_US):
+            await tick(app)
+
+
+def screen_text(app: StageApp) -> str:
+    view = app.query_one("FrameView")
+    return "\n".join(view.render_line(y).text for y in range(SIZE[1]))
+
+
+def test_every_prepared_question_has_a_row() -> None:
+    first_steps = ["".join(answer.steps[0]) for answer in ANSWERS]
+    asked = {int(match[1]) for keys in first_steps if (match := re.match(r"\?(\d+)Enter", keys))}
+    assert asked == {slide.question for slide in DECK.slides if slide.question}
+
+
+@pytest.mark.parametrize("answer", ANSWERS, ids=question_of)
+def test_answer_takes_few_keys_and_names_a_text_to_point_at(answer: Answer) -> None:
+    assert sum(len(presses(step)) for step in answer.steps) <= PRESSES_MAX
+    assert answer.texts
+
+
+async def test_every_command_parses() -> None:
+    spans = {span for answer in ANSWERS for step in answer.steps for span in step}
+    commands = [span.removeprefix(":") for span in spans if span.startswith(":")]
+    assert commands
+    async with open_q_and_a() as app:
+        for command in commands:
+            parse_command(command, app.performance.view)
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    "answer", [answer for answer in ANSWERS if not answer.needs_elixir], ids=question_of
+)
+async def test_keys_bring_the_answer_to_the_screen(answer: Answer) -> None:
+    async with open_q_and_a() as app:
+        for step in answer.steps:
+            await press(app, presses(step))
+            await pause(app)
+        for _ in range(TICKS_MAX):
+            if all(text in screen_text(app) for text in answer.texts):
+                return
+            await tick(app)
+        pytest.fail(f"{answer.texts} are not all on this screen:\n{screen_text(app)}")
