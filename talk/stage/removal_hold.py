@@ -14,8 +14,8 @@ from talk.stage.performance import RunningTalk
 from tui.dashboard.path.moves import USUAL_TIMERS
 from tui.recording.playback import Notice
 from tui.status.state.holds import held_timers
-from tui.status.state.removal import will_be_removed
 from tui.status.state.masters import architecture_of
+from tui.status.state.removal import will_be_removed
 from tui.view.model import ClusterView
 
 RENEW_EVERY_US: Final = SECOND

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.config import ArchitectureName
 from cluster.experiments.compare.cart_story import Answer, CartStory, Fate, SideVisit
 from tui.draw.frame import ColourRole, StyledSpan
-from tui.view.format import joined
 
 DEFINITIONS: Final[dict[ArchitectureName, str]] = {
     "majority": "one master, which needs more than half of the nodes",
@@ -39,14 +39,14 @@ def cart_cards(story: CartStory) -> tuple[CartCard, CartCard, CartCard]:
     """Return the cards of the large side, of the small side, and of the time after the heal."""
     healed = CartCard(
         title="after the heal",
-        read=(f"cart: {joined(story.after) or 'empty'}", "title"),
+        read=(f"cart: {_listed(story.after) or 'empty'}", "title"),
         write=(f"{story.small.value} {story.fate.upper()}", _FATE_ROLES[story.fate]),
     )
     return _side_card(story.large), _side_card(story.small), healed
 
 
 def _side_card(side: SideVisit) -> CartCard:
-    master = f"master {joined(side.masters)}" if side.masters else "no master"
+    master = f"master {_listed(side.masters)}" if side.masters else "no master"
     return CartCard(
         title=f"{' '.join(side.nodes)}: {master}",
         read=_read_text(side),
@@ -57,7 +57,7 @@ def _side_card(side: SideVisit) -> CartCard:
 def _read_text(side: SideVisit) -> StyledSpan:
     if side.read is None:
         return "read: refused", "warn"
-    text = f"read: {joined(side.read) or 'nothing'}"
+    text = f"read: {_listed(side.read) or 'nothing'}"
     return (f"{text} (stale)", "warn") if side.is_stale else (text, "title")
 
 
@@ -72,7 +72,7 @@ def price_text(story: CartStory) -> str:
         harms.append("a lost write")
     if story.has_siblings:
         harms.append("siblings to merge")
-    return joined(harms) or "none in this run"
+    return _listed(harms) or "none in this run"
 
 
 def sacrifice_text(story: CartStory) -> str:
@@ -82,4 +82,9 @@ def sacrifice_text(story: CartStory) -> str:
         lacking.append("consistency")
     if any(side.read is None or side.answer != "saved" for side in story.sides):
         lacking.append("availability")
-    return joined(lacking) or "nothing"
+    return _listed(lacking) or "nothing"
+
+
+def _listed(words: Sequence[str]) -> str:
+    """Return words as in "a, b and c"."""
+    return " and ".join(filter(None, (", ".join(words[:-1]), *words[-1:])))

@@ -98,9 +98,7 @@ def with_all_copies(write: tuple[Step, ...]) -> list[Step]:
         return rows
     own = [row for row in rows if not row.links and _has_kind(row.remark, "copy")]
     late = [row.remark.node for row in own if row.remark is not None]
-    for step in write:
-        if is_late_ack(step):
-            late.append(step.links[0].source)
+    late += [step.links[0].source for step in write if is_late_ack(step)]
     counted = rows[merged[0]].marks
     marks = (counted[0]._replace(node=node, meaning=Meaning("copy")) for node in late)
     rows[merged[0]] = Step(marks=(*counted, *marks))

@@ -62,7 +62,9 @@ def _fate_of(write: KeyOperation, view: ClusterView) -> WriteFate | None:
     """Return what has become of the user's latest write of a key, or None if it isn't audited."""
     for audited in reversed(view.clients.own_writes):
         if audited.key == write.key:
-            is_same = audited.began >= write.at and audited.version.size == len(write.value.encode())
+            is_same = audited.began >= write.at and audited.version.size == len(
+                write.value.encode()
+            )
             return audited.fate if is_same else None
     return None
 

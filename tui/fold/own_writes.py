@@ -42,7 +42,8 @@ def add_acknowledged(writes: OwnWrites, followed: FollowedKey) -> OwnWrites:
     for traced, write in zip(followed.writes, key_writes(followed), strict=True):
         is_new = write.version_id in versions and write.version_id not in known
         if is_new and traced.is_requested and write.outcome == "saved":
-            assert write.version_id is not None and write.result is not None
+            assert write.version_id is not None
+            assert write.result is not None
             version = replace(versions[write.version_id], value="", room=None)
             holders = frozenset(write.result.replicas)
             added.append(OwnWrite(followed.key, write.began, version, holders))

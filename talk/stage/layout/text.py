@@ -63,7 +63,11 @@ def lay_out_blocks(
 
 
 def _lay_out_labelled_code(
-    blocks: Sequence[Block], labels: Mapping[int, Advice], reveal_step: int, width: int, spacing: int
+    blocks: Sequence[Block],
+    labels: Mapping[int, Advice],
+    reveal_step: int,
+    width: int,
+    spacing: int,
 ) -> dict[int, list[Line]]:
     """Lay out the labels and their code, by the blocks' indexes. All of them get the same width, so
     that a "Don't" and a "Do" line up.

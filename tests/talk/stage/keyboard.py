@@ -51,7 +51,9 @@ class Stage:
 
 
 @asynccontextmanager
-async def open_deck(deck: str, start: int = 0, *, is_rehearsal: bool = False) -> AsyncGenerator[Stage]:
+async def open_deck(
+    deck: str, start: int = 0, *, is_rehearsal: bool = False
+) -> AsyncGenerator[Stage]:
     stage = Stage(deck, StageOptions(start=start, is_rehearsal=is_rehearsal))
     async with stage.app.run_test(size=(80, 24)):
         await stage.wait(100)

@@ -8,8 +8,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from cluster.config import MS
-from talk.stage.app import QUIT_QUESTION
 from talk.stage.performance import OFF_SCRIPT, REPLACED
+from talk.stage.quit_question import QUIT_QUESTION
 from tests.talk.stage.keyboard import open_deck
 
 DECK = """\

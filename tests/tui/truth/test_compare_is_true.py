@@ -13,7 +13,6 @@ from cluster.experiments.compare.simulated import compare_architectures
 from cluster.messages import GetRequest, PutRequest, ReadResponse
 from cluster.store.ring import partition_of
 from cluster.values.versions import EMPTY, Versions
-from tests.tui.screens.step_pictures import LARGE, LOW, SMALL, in_step
 from tests.tui.truth.number_checks import is_rounded, panels
 from tests.tui.truth.wiretap import Call
 from tui.scene import CompareState, Scene

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from itertools import pairwise
 from random import Random
 
 import pytest
@@ -36,7 +37,9 @@ class User:
     """Writes with W=1 and injects faults. Each value has its own length, which identifies it."""
 
     def __init__(self, seed: int = 1, architecture: str = "masterless") -> None:
-        setup = Setup(seed=seed, nodes=5, rooms=0, answers_per_s=0, partitions=8, architecture=architecture)
+        setup = Setup(
+            seed=seed, nodes=5, rooms=0, answers_per_s=0, partitions=8, architecture=architecture
+        )
         self.simulation = InteractiveSim(setup)
         self.world = self.simulation.world
         self.wiretap = Wiretap(self.simulation)
@@ -199,11 +202,11 @@ def test_only_the_latest_keys_are_audited_and_counted() -> None:
 def was_read_for_a_change(user: User, key: str, value: str) -> bool:
     """Return whether a client read a value, and then sent a write or a delete of its key."""
     calls = [each for each in user.wiretap.calls if each.request.key == key.encode()]
-    for read, change in zip(calls, calls[1:], strict=False):
+    for read, change in pairwise(calls):
         is_change = hasattr(change.request, "context")
-        if is_change and isinstance(read.response, ReadResponse):
-            if value in values_of(read.response.versions):
-                return True
+        has_read = isinstance(read.response, ReadResponse)
+        if is_change and has_read and value in values_of(read.response.versions):
+            return True
     return False
 
 
@@ -229,7 +232,11 @@ def act_at_random(user: User, rng: Random) -> None:
     ("architecture", "seed"),
     [
         *(("masterless", seed) for seed in range(1, 25)),
-        *((name, seed) for name in ("failover", "majority", "single", "primary") for seed in range(1, 9)),
+        *(
+            (name, seed)
+            for name in ("failover", "majority", "single", "primary")
+            for seed in range(1, 9)
+        ),
     ],
 )
 def test_write_is_called_lost_exactly_if_no_disk_has_it(architecture: str, seed: int) -> None:
@@ -250,4 +257,3 @@ def test_write_is_called_lost_exactly_if_no_disk_has_it(architecture: str, seed:
     replaced = {write for write in gone if was_read_for_a_change(user, *write)}
     assert len(user.view.clients.own_writes) == len(saved)
     assert called_lost <= user.lost == gone - replaced
-    print("JUDGE", len(saved), len(gone), len(user.lost))

@@ -60,7 +60,7 @@ _SAVED: Final = "“saved”"
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame, body = Frame(width, height), body_box(width, height)
     if scene.narration is not None and scene.narration.summary:
-        paint_summary(frame, body, scene.narration.summary)
+        paint_summary(frame, body, scene.narration)
     elif obstacle := _paint_picture(frame, scene, body):
         lines = wrap(f"{obstacle} Press z to see all panels.", body.width - 2)[: body.height]
         for y, line in enumerate(lines, body.y + (body.height - len(lines)) // 2):

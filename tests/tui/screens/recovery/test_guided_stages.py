@@ -6,7 +6,6 @@ from functools import cache
 
 import pytest
 
-from cluster.analysis.incidents.model import STAGES
 from cluster.config import HeldTimer
 from cluster.inputs import HoldCommand
 from cluster.sim.interactive.commands import SimCommand, SimResponse

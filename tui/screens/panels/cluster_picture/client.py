@@ -48,7 +48,9 @@ def client_box(scene: Scene) -> ClientBox | None:
         return client
     if operation.missed.fate == "stored":
         return with_stale_result(client, operation.values)
-    return client._replace(result=f"{operation.missed.wording.word}: {operation.missed.value}", role="bad")
+    return client._replace(
+        result=f"{operation.missed.wording.word}: {operation.missed.value}", role="bad"
+    )
 
 
 def with_stale_result(client: ClientBox, values: tuple[str, ...]) -> ClientBox:
