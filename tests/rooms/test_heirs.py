@@ -102,3 +102,25 @@ def test_handoff_ends_a_quarantine() -> None:
     world.node(outsider).rooms.schedule_placement_check()
     world.until(lambda: show.settled(ROOM) and show.runner(ROOM) == home, 30)
     assert show.scores(home, ROOM) == {"ada": 10}
+
+
+def test_stale_quarantine_does_not_discard_the_state() -> None:
+    # Found by `python -m tests.search rooms --first 41035`.
+    show, home = with_heir_room()
+    world = show.world
+    while show.refused(home, ROOM, CRASH).error != "given up":
+        world.run(0.05)
+    world.run(6)  # The supervisor forgets the crashes.
+
+    # Only one owner and a fallback node store the end of the quarantine.
+    stale = next(name for name in world.owners(room_key(ROOM)) if name != home)
+    world.hosts[home].disk.full = world.hosts[stale].disk.full = True
+    show.open(home, ROOM, "heir")
+    show.answer(home, ROOM, "ada")
+    world.partition((home, stale), tuple(name for name in world.hosts if name not in (home, stale)))
+    assert show.refused(home, ROOM, CRASH).error == "crashed"
+    world.run(0.5)
+    end_stall(world)
+    world.heal()
+    world.until(lambda: show.settled(ROOM), 20)
+    assert show.scores(home, ROOM) == {"ada": 10}
