@@ -24,7 +24,6 @@ from cluster.config import ArchitectureName
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.runtime.tasks import cancel_and_wait
-from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
 
 if TYPE_CHECKING:
@@ -189,13 +188,7 @@ class LocalCluster:
 
     def split(self, *nodes: str) -> None:
         """Partition the network between the given nodes and the rest. Clients reach both sides."""
-        fault = FaultAction("split", tuple(map(_node_id, nodes)))
-
-        async def split_network() -> None:
-            self._lab.check_fault(fault)
-            await self._lab.apply_fault(fault)
-
-        self._run_on_loop(split_network)
+        self._run_on_loop(lambda: self._lab.links.partition(tuple(map(_node_id, nodes))))
 
     def heal(self) -> None:
         """End all network splits, if there are any."""

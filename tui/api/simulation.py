@@ -27,7 +27,6 @@ from cluster.rooms.quiz import BEHAVIOURS
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.simulator import START, Host, World
 from cluster.sim.stepping.gate import MessageGate, StepRefusedError
-from cluster.values.fault_actions import FaultAction, exited_node_refusal, not_running_message
 from cluster.values.members import NodeId
 from cluster.values.steps import ANY, CLIENT, MESSAGE_KINDS, StepCommand
 from tui.api.simulated_transport import SIMULATION_LOCK, SimulatedTransport
@@ -321,9 +320,6 @@ class Simulation:
         rest = tuple(NodeId(node) for node in self.nodes if node not in side)
         if not side or not rest:
             raise ClusterError("a split needs nodes on both sides", "one-sided-partition")
-        fault = FaultAction("split", side)
-        if refusal := exited_node_refusal(fault, lambda name: self._host(name).node is None):
-            raise ClusterError(refusal, "not-running")
         self._world.network.partition(side, rest)
         self._split_sides.append(side)
 
@@ -364,5 +360,5 @@ class Simulation:
     def _live_host(self, node: str) -> Host:
         host = self._host(node)
         if host.node is None:
-            raise ClusterError(not_running_message(node), "not-running")
+            raise ClusterError(f"{node} is not running", "not-running")
         return host
