@@ -54,6 +54,7 @@ _FALLING: Final = {
     "rings": "the nodes to agree on the ring",
     "rooms-served": "rooms to close",
     "rooms-twice": "each room to run only once",
+    "running": "a process to exit",
     "short": "all replicas to be available",
     "stores": "{0} to drop its copy",
     "views": "the nodes to agree who is alive",

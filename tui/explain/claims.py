@@ -160,8 +160,8 @@ def _check_durability(scene: Scene) -> GuaranteeResult | None:
             outdated = "not rechecked yet"
             return audit_result("pending", outdated, f"lost writes: {outdated}")
         # A workload that reuses its keys has the same sample size each time, so audits are numbered.
-        audit = f"audit {load.audits}" if load.audits else "audit"
-        return audit_result("yes", figure, f"{audit} read {load.audited:,} keys: 0 lost")
+        check = f"check {load.audits}" if load.audits else "check"
+        return audit_result("yes", figure, f"{check}: 0 of {load.audited:,} writes lost")
     mark: ClaimMark = "no"
     count, state = assessment.lost_writes, "lost"
     if not count:
