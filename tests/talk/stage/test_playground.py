@@ -48,7 +48,7 @@ async def test_reset_reopens_the_dashboard_on_the_chosen_cluster_with_the_same_t
         state, view = stage.app.dashboard.state, stage.app.dashboard.displayed_scene().view
         assert (architecture_of(view), set(view.nodes)) == ("majority", {"n1", "n2", "n3"})
         assert state.notice == ClusterShape("majority", 3).greeting
-        assert state.appearance.palette.name == "light"
+        assert state.appearance.palette == "light"
         assert view.followed.was_stored, "the cue's write must not need the missing n4"
         await stage.command("reset 5")
         await pass_seconds(stage, 1)

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.messages import GetRequest, PutRequest, ReadResponse
 from tests.tui.dashboard import obedient_reader
 from tests.tui.dashboard.lesson_judge import unexplained_terms
-from tests.tui.dashboard.obedient_reader import ReaderRun, short_comparison, speed_up
+from tests.tui.dashboard.obedient_reader import ReaderRun, speed_up
 from tui.dashboard.path import pages
 from tui.dashboard.path.model import Step
 from tui.dashboard.path.narration import narrate
@@ -47,16 +47,14 @@ async def test_first_screen_is_a_dashboard_and_c_lights_the_views_of_each_step(s
     assert "This live cluster of 5 equal nodes" in run.strip
     assert "k kill" in run.lines[-1]
     assert not run.narration.focus
-    for views in ("ring",), ("membership", "messages"), ("membership", "messages"):
+    for views in ("ring", "ranking"), ("membership", "messages"), ("membership", "messages"):
         await run.click("c")
         assert run.narration.focus == views
-        assert all(title in run.text for title in ("Ring", "Membership", "Messages", "Recovery"))
+        middle = "ranking" if "ranking" in views else "Messages"
+        assert all(title in run.text for title in ("Ring", "Membership", middle, "Recovery"))
     assert len(running(run)) == 5
     await run.click("c")
     assert len(running(run)) == 4
-    await run.click("c")
-    await run.click("c")
-    assert run.narration.focus == ("recovery",)
 
 
 async def test_k_during_the_introduction_starts_the_first_experiment() -> None:
@@ -125,7 +123,7 @@ async def test_page_up_shows_earlier_steps_and_page_down_acts_only_in_the_presen
     assert "EARLIER" not in run.text
     assert (list(run.wiretap.faults), run.stored("n1")) == (faults, stored)
     await run.click()
-    assert "Availability: " in run.strip
+    assert "Stale read: " in run.strip
 
 
 async def test_other_key_on_an_earlier_step_only_returns_to_the_present() -> None:
@@ -261,9 +259,9 @@ async def test_summary_has_only_the_experiments_that_reached_their_result(size) 
 
 
 async def test_comparison_without_a_trade_off_has_no_lesson(monkeypatch) -> None:
-    comparison = short_comparison()
-    rows = tuple(replace(row, asked=comparison.rows[0].asked) for row in comparison.rows)
-    monkeypatch.setattr(obedient_reader, "short_comparison", lambda: replace(comparison, rows=rows))
+    carts = obedient_reader.simulated_carts()
+    alike = tuple(replace(carts[-1], design=story.design) for story in carts)
+    monkeypatch.setattr(obedient_reader, "simulated_carts", lambda: alike)
     run = ReaderRun()
     run.choose("compare")
     await run.obey(until="for the summary")

@@ -51,7 +51,7 @@ async def test_unconfirmed_write_ends_the_experiment(monkeypatch) -> None:
 
 @pytest.mark.parametrize("role", ["wiped", "victim"])
 async def test_frozen_node_that_was_just_restarted_is_named_until_it_responds(role) -> None:
-    run = await at_step("lost hint", "lose the hint")
+    run = await at_step("lost hint", "wipe the disk")
     experiment = run.progress.run
     run.press("c")
     while not (experiment.wiped and run.world.hosts[getattr(experiment, role)].running):
@@ -180,7 +180,7 @@ async def test_steps_that_no_frame_has_shown_are_kept() -> None:
 
 
 async def test_earlier_step_is_the_screen_from_before_the_interruption() -> None:
-    run = await at_step("rebuild", "countdown")
+    run = await at_step("rebuild", "skip to")
     victim = run.progress.run.victim
     other = next(name for name in run.world.hosts if name != victim)
     run.run(f"kill {other}")

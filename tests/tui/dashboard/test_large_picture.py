@@ -109,10 +109,10 @@ async def test_z_replaces_the_panels_until_z_or_escape() -> None:
 
 @pytest.mark.wording
 async def test_help_and_the_footer_of_a_talk_name_the_shortcut() -> None:
-    async with simulated_user() as user:
+    async with simulated_user((120, 36)) as user:
         assert "z enlarge" in picture(user, 80, 24, returns_to="slide 31").lines()[-1]
         await user.press("?", seconds=0)
-        assert re.search(r"z +Enlarge", text_of(user))
+        assert re.search(r"z +Enlarge", user.screen())
 
 
 async def test_cards_follow_the_disks_through_a_failure() -> None:

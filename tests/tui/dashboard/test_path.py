@@ -187,7 +187,7 @@ async def test_named_keys_lead_through_every_experiment(may_hold) -> None:
     ("name", "step", "key", "result"),
     [
         ("fork", "heal the split", "u", "client reads"),
-        ("fork", "see the siblings", "9", "merge"),
+        ("fork", "the siblings.", "9", "merge"),
         ("join", "add a node", "a", "why so little moved"),
     ],
 )

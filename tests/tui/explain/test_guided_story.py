@@ -28,4 +28,4 @@ def test_late_copy_of_the_coordinator_is_drawn(is_split: bool) -> None:
     )
     rows = guided_story(PicturedStory(steps), is_split=is_split).steps
     marks = [mark for row in rows for mark in (*row.marks, row.remark) if mark is not None]
-    assert [mark.labels[-1] for mark in marks if mark.node == "n1"].count("stored") == 1
+    assert sum(mark.labels[-1] in ("stored", "stores") for mark in marks if mark.node == "n1") == 1

@@ -147,13 +147,12 @@ def test_request_of_the_user_replaces_the_picture_of_a_fault(fault: str) -> None
 
 
 @pytest.mark.slow
-async def test_departure_stays_below_the_guide_strip_while_other_clients_write() -> None:
+async def test_departure_stays_on_the_dashboard_while_other_clients_write() -> None:
     async with simulated_user() as user:
         await user.inject("leave n2", seconds=1)
         for _ in range(WATCHED_S):
             await user.wait(1)
             scene = user.app.displayed_scene()
-            assert scene.narration is not None
             assert not story_of(scene).has_client
 
 

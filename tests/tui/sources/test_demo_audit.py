@@ -33,6 +33,7 @@ async def test_a_fault_cancels_the_running_audit_before_it_takes_effect(monkeypa
 
     monkeypatch.setattr(demo.workload, "check_lost_writes", audit)
     monkeypatch.setattr(demo.lab, "apply_fault", apply_fault)
+    monkeypatch.setattr(demo.lab, "is_running", lambda _name: True)
     source = DemoSource(demo, LiveSource())
     auditing = asyncio.create_task(source.audit_after_recoveries(lambda: recovered))
     try:

@@ -29,6 +29,7 @@ from cluster.api.routes_admin import GATHER_S
 from cluster.config import MS, SECOND
 from cluster.facts import (
     CopyObserved,
+    DisksAudited,
     Fact,
     FactsLost,
     FaultHealed,
@@ -181,6 +182,9 @@ class Delivery:
         payload = fact.payload
         if isinstance(payload, KeyFollowed | CopyObserved):
             self._copies.on_simulated(payload, fact.at)
+            return
+        if isinstance(payload, DisksAudited):
+            self._observe(payload, fact.at)
             return
         if isinstance(payload, FaultInjected | FaultHealed):
             self._copies.report_changes(fact.at)  # The demo reads the copies before each command.

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.facts import CopyObserved, Fact
+from cluster.facts import CopyObserved, DisksAudited, Fact
 from cluster.messages import DeleteRequest, PutRequest
 from cluster.sim.interactive.commands import ObserveKey, SimCommand
 from cluster.store.ring import partition_of
@@ -66,6 +66,8 @@ class ForkCluster(StreamedCluster):
         return is_done
 
     def observed(self, fact: Fact) -> Fact | None:
+        if self._poll_us and isinstance(fact.payload, DisksAudited):
+            return None  # Its sequence number would make the delayed copies look like repeats.
         if not self._poll_us or not isinstance(fact.payload, CopyObserved):
             return fact
         self._unpolled[fact.payload.subject] = fact

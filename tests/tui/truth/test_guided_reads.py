@@ -80,7 +80,7 @@ async def test_each_read_draws_the_true_answers_and_is_sent_once(seed) -> None:
     assert introduction == ({("tea",)}, ("tea",), False)
     assert stale == ({("eggs",)}, ("eggs",), True)
     assert siblings == ({("jam", "rice")}, ("jam", "rice"), False)
-    assert repairing == ({("jam+rice",), ("soup",)}, ("soup",), False)
+    assert repairing == ({("jam+rice",), ("oats",)}, ("oats",), False)
 
 
 @pytest.mark.wording

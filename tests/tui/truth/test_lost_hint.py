@@ -38,7 +38,7 @@ def is_safe(run: ControlledRun) -> bool:
 async def test_experiment_draws_true_pictures_and_loses_no_write(seed) -> None:
     run, kinds = ReaderRun(seed=seed, operations_per_s=20), []
     run.choose("lost hint")
-    await run.wait_for("lose the hint")
+    await run.obey(until="wipe the disk")
     for _ in range(4):
         await run.click()
         stop = drawn_stop(run.guided_scene)
@@ -76,7 +76,7 @@ async def test_interrupted_experiment_erases_no_disk_and_resumes_the_writer(caus
     run = ReaderRun()
     dashboard = run.dashboard
     run.choose("lost hint")
-    await run.wait_for("lose the hint")
+    await run.wait_for("miss a write")
     run.press("c")
     while run.progress.run.index < 1:
         await run.next_frame(20 * MS)
@@ -99,7 +99,7 @@ async def test_escape_after_the_wipe_restarts_both_nodes_and_the_other_clients()
     run = ReaderRun(operations_per_s=20)
     players = run.session.simulation.players
     run.choose("lost hint")
-    await run.wait_for("lose the hint")
+    await run.obey(until="wipe the disk")
     run.press("c")
     while not players.is_paused:
         await run.next_frame(20 * MS)

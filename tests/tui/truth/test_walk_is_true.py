@@ -94,9 +94,9 @@ def test_last_hint_before_the_return_is_the_one_that_is_delivered(delay_ms) -> N
 
 
 def test_hint_that_follows_the_restart_is_the_one_that_is_delivered() -> None:
-    run = Run().run("kill n2", 1)
+    run = Run().run("slow n2 100ms", "kill n2", 1)
     run.write(b"red")
-    run.run(1, "slow n2 100ms", "start n2").write(b"blue")
+    run.run(1, "start n2").write(b"blue")
     run.advance(30 * MS)
     stops = run.run("slow n2 nothing", 4).walk()
     assert stops["hints"].caption.meanings[0].values == ("blue",)

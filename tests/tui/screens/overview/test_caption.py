@@ -95,9 +95,10 @@ def test_every_fault_changes_the_caption_and_every_term_is_defined(
     assert {caption.wordings[0][1] for caption in seen} != {healthy.wordings[0][1]}
 
 
-def test_caption_of_a_drain_ends() -> None:
-    terms = [each.term for each in captions(SimulatedCluster(), ("drain n4", 14))]
-    assert terms[0] == "drain" != terms[-1]
+def test_caption_of_a_drain_lasts_until_the_drain_is_undone() -> None:
+    cluster = SimulatedCluster()
+    assert {each.term for each in captions(cluster, ("drain n4", 14))} == {"drain"}
+    assert list(captions(cluster, ("undrain n4", 14)))[-1].term != "drain"
 
 
 def test_read_that_waits_for_every_replica_has_the_configured_quorum() -> None:

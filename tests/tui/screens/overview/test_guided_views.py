@@ -41,9 +41,9 @@ SIZES = [LARGE, SMALL, (86, 30), (95, 55)]
 
 
 def overview_steps():
-    return [
-        step for step in guided_steps() if step.screen == "overview" and not step.narration.summary
-    ]
+    """Return the steps that have all four panels. The first step has the ranking instead of Messages."""
+    steps = [step for step in guided_steps() if "ranking" not in step.scene.focus]
+    return [step for step in steps if step.screen == "overview" and not step.narration.summary]
 
 
 def title_place(frame: Frame, title: str) -> tuple[int, int]:
@@ -102,7 +102,7 @@ def test_muted_views_stay_readable(palette) -> None:
 
 
 def test_stages_stay_bright_during_a_recovery() -> None:
-    kill, write, _, start = steps_of_experiment("hint")
+    kill, write, start = steps_of_experiment("hint")
     for step in kill, write, start:
         assert "recovery" not in step.scene.focus
         lit, plain = step.frame(), step.frame(narration=step.narration._replace(focus=()))
@@ -111,7 +111,7 @@ def test_stages_stay_bright_during_a_recovery() -> None:
 
 
 def test_outdated_value_is_the_only_filled_one_before_its_repair() -> None:
-    step = steps_of_experiment("lost hint")[0]
+    step = steps_of_experiment("lost hint")[1]
     copies = followed_copies(step.scene).nodes.values()
     outdated = [copy.node for copy in copies if copy.state == "outdated"]
     filled = [name for name, style in value_styles(step.frame()).items() if style.bg != "bar.bg"]
@@ -143,7 +143,7 @@ def test_no_label_covers_an_arrow_in_a_split(size) -> None:
 def test_views_have_no_unexplained_term_or_count() -> None:
     for step in overview_steps():
         views = below(step.frame(), "2 Ring")
-        assert not re.search(r"\d hints(?!.*other clients)", views), views
+        assert not re.search(r"\d hints(?!.*other (clients|keys))", views), views
         assert not re.search(r"[│┃] replicas +\d", views), views
     result = below(steps_of_experiment("hint")[-1].frame(), "4 Messages")
     assert "Anti-entropy" not in result.partition("5 Recovery")[0]
@@ -206,7 +206,7 @@ def test_small_ring_names_only_the_replicas_of_the_key() -> None:
 @pytest.mark.parametrize("size", [LARGE, SMALL])
 def test_every_result_keeps_its_picture(size) -> None:
     results = {name: steps_of_experiment(name)[-1] for name in ("hint", "fork", "rebuild", "join")}
-    lost, repaired, _, compared = steps_of_experiment("lost hint")
+    _, lost, repaired, _, compared = steps_of_experiment("lost hint")
     results |= {"lost hint": lost, "read repair": repaired, "anti-entropy": compared}
     for name, step in results.items():
         assert name in step.frame(size).pictures, step.text(size)
@@ -224,9 +224,9 @@ def test_comparison_adds_one_design_in_each_step(size) -> None:
 
 @pytest.mark.wording
 @pytest.mark.parametrize("size", [LARGE, SMALL])
-def test_lost_hint_has_the_write_the_hint_the_wipe_and_the_return_in_order(size) -> None:
-    messages = below(steps_of_experiment("lost hint")[0].frame(size), "4 Messages")
-    assert re.search(r"(?s)put .*hint.*✕ .*hint.*returns", messages), messages
+def test_lost_hint_has_the_failure_the_hint_the_wipe_and_the_return_in_order(size) -> None:
+    messages = below(steps_of_experiment("lost hint")[1].frame(size), "4 Messages")
+    assert re.search(r"(?s)is down.*has hint.*✕ wiped.*returns", messages), messages
 
 
 def test_fork_counts_the_writes_through_each_node() -> None:
@@ -242,7 +242,7 @@ def test_fork_counts_the_writes_through_each_node() -> None:
 
 def test_replacing_the_siblings_changes_no_earlier_vector() -> None:
     before, after = (
-        set(re.findall(r"n\d:\d+(?: n\d:\d+)*", step.text()))
+        set(re.findall(r"n\d:\d+(?: n\d:\d+)*", below(step.frame(), "Why siblings?")))
         for step in steps_of_experiment("fork")[-2:]
     )
     assert before < after
@@ -253,7 +253,7 @@ def test_replacing_the_siblings_changes_no_earlier_vector() -> None:
 
 @pytest.mark.wording
 def test_handoff_of_a_lost_hint_is_no_success() -> None:
-    for step in steps_of_experiment("lost hint"):
+    for step in steps_of_experiment("lost hint")[1:]:
         assert "hint lost" in below(step.frame(), "5 Recovery")
         assert all("✓ Hinted handoff" not in step.text(size) for size in SIZES)
 
@@ -291,7 +291,7 @@ def test_every_sentence_fits_the_smallest_window() -> None:
     ("options", "until", "words"),
     [
         ({"architecture": "failover"}, "to write", "another node is the new master"),
-        ({"nodes": 3}, "see the stages", "a hint: a copy"),
+        ({"nodes": 3}, "to start", "a hint: a copy"),
     ],
 )
 async def test_strip_explains_what_another_cluster_shows(monkeypatch, options, until, words):

@@ -77,7 +77,7 @@ def test_promptly_delivered_hints_colour_nothing() -> None:
 
 def test_lasting_backlog_marks_its_node_until_the_hints_are_delivered() -> None:
     cluster = SimulatedCluster(answers_per_s=20, partitions=8)
-    cluster.run("kill n3", 2, "cut n3 n4", "start n3", 2)
+    cluster.run("cut n3 n4", "kill n3", 2, "start n3", 2)
     nodes = {node.name: node for node in running_nodes(cluster)}
     assert nodes["n4"].hints.count_for_target("n3")
     others = frozenset(p for p, names in enumerate(nodes["n3"].placement.ring.owners) if "n3" not in names)  # fmt: skip
