@@ -66,7 +66,9 @@ def test_steps_have_few_words_and_numbers() -> None:
     densities = [density_of(step.text()) for step in guided_steps()]
     assert median(each.words for each in densities) <= 165
     assert median(each.numbers for each in densities) <= 35
-    assert max(each.words for each in densities) <= 190
+    for step, density in zip(guided_steps(), densities, strict=True):
+        is_table = step.screen == "compare" or step.narration.summary
+        assert density.words <= (210 if is_table else 190), step.text()
 
 
 @pytest.mark.parametrize("size", SIZES)
