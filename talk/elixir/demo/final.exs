@@ -83,7 +83,7 @@ defmodule Final do
 
   defp execute(["split", side]) do
     side = String.split(side, ",")
-    launch("partition #{Enum.join(side, " ")}")
+    launch("split #{Enum.join(side, " ")}")
     settle(fn -> serves?(side -- get(:down)) and serves?(@names -- (side ++ get(:down))) end)
   end
 
@@ -98,7 +98,7 @@ defmodule Final do
   end
 
   defp execute(["diverge"]) do
-    launch("partition #{Enum.join(@small_side, " ")}")
+    launch("split #{Enum.join(@small_side, " ")}")
 
     settle(fn -> connected?(@large_side) and connected?(@small_side) end) ||
       raise "the nodes have not detected the split"
