@@ -112,7 +112,9 @@ def _is_discussed(trace: CausalTrace | None, focus: Focus) -> bool:
 
 def lesson_verdict(scene: Scene, width: int) -> StatusLine:
     """Return what has failed and what that means for clients, without the counts of background work."""
-    line = brief_verdict(scene.view, scene.now, width, show_rates=False, show_rooms=False)
+    line = brief_verdict(
+        scene.view, scene.now, width, show_rates=False, show_rooms=False, quorums=scene.quorums
+    )
     sentences = [
         line.text[span.start : span.end]
         for index, span in enumerate(line.spans)

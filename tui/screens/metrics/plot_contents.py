@@ -147,7 +147,7 @@ def _latency_chart(scene: Scene, window: TimeSlots) -> PlotPane:
     served = total_series(view.nodes.values(), scene.now, window, served_per_second)
     slots = zip(served, *(curve.values for curve in curves), strict=True)
     is_idle = [rate == 0 and set(latencies) == {None} for rate, *latencies in slots]
-    shortest_us = SECOND if view.load else _IDLE_MIN_US
+    shortest_us = SECOND if counts_saved_writes(view) else _IDLE_MIN_US
     return replace(
         chart,
         axis=logarithmic_axis(value for line in chart.lines for value in line.values),
