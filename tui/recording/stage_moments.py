@@ -117,6 +117,9 @@ def _time_in_progress(view: ClusterView, incident: IncidentAccount, stage: Incid
         written_at = max((each.began for each in episode.writes), default=0)
         if episode.hints and episode.hints[-1].lost_at:
             last = min(last, episode.hints[-1].lost_at - 1)
+    if written_at:  # Another node that missed the write can return before this incident's node.
+        repairs = (mark.at for mark in view.marks if mark.kind == "heal" and mark.at > written_at)
+        last = min(last, next(repairs, last + 1) - 1)
     at = max(last - _RESTART_US, incident.stage("dead").ended or last, written_at + OBSERVATION_US)
     if incident.sides:
         at = max(at, incident.stage("rebuilt").ended)
