@@ -17,6 +17,39 @@ TRAVEL_S: Final = 1.3
 """Real time for which the earlier values stay. `page/diagram.css` moves the dots within this time."""
 
 
+def with_delivered_hints(
+    diagram: ClusterDiagram, before: KeyCopies, copies: KeyCopies
+) -> ClusterDiagram:
+    """Add an arrow for each hint that has brought a node a new value since the copies `before`."""
+    return _with_arrows(diagram, _hint_arrows(before, copies))
+
+
+def _receivers(before: KeyCopies, copies: KeyCopies) -> set[NodeId]:
+    earlier = before.nodes if before.key == copies.key else {}
+    return {
+        name
+        for name, copy in copies.nodes.items()
+        if name in earlier
+        and earlier[name].state != "unknown"
+        and not set(copy.values).issubset(earlier[name].values)
+    }
+
+
+def _hint_arrows(before: KeyCopies, copies: KeyCopies) -> tuple[Arrow, ...]:
+    return tuple(
+        Arrow(each.sender, name, "hint", "warn")
+        for name in sorted(_receivers(before, copies))
+        for each in copies.nodes[name].arrivals
+        if each.kind == "hint" and each not in before.nodes[name].arrivals
+    )
+
+
+def _with_arrows(diagram: ClusterDiagram, arrows: tuple[Arrow, ...]) -> ClusterDiagram:
+    drawn = {(arrow.sender, arrow.receiver) for arrow in diagram.arrows}
+    others = (each for each in arrows if (each.sender, each.receiver) not in drawn)
+    return diagram._replace(arrows=(*diagram.arrows, *others))
+
+
 class ArrivalDelay:
     def __init__(self) -> None:
         self.reset()
@@ -33,23 +66,14 @@ class ArrivalDelay:
 
     def receivers(self, copies: KeyCopies) -> set[NodeId]:
         """Return the nodes that store a value which the picture doesn't show yet."""
-        shown = self._shown_copies.nodes if self._shown_copies.key == copies.key else {}
-        return {
-            name
-            for name, copy in copies.nodes.items()
-            if name in shown
-            and shown[name].state != "unknown"
-            and not set(copy.values).issubset(shown[name].values)
-        }
+        return _receivers(self._shown_copies, copies)
 
     def apply(self, diagram: ClusterDiagram, copies: KeyCopies, now_s: float) -> ClusterDiagram:
         """Return the picture to show at the real time `now_s`."""
         receivers = self.receivers(copies)
         self._update_deliveries(diagram, copies, receivers)
-        drawn = {(arrow.sender, arrow.receiver) for arrow in diagram.arrows}
-        others = (each for each in self._deliveries if (each.sender, each.receiver) not in drawn)
-        arrows = (*diagram.arrows, *others)
-        diagram = diagram._replace(arrows=arrows)
+        diagram = _with_arrows(diagram, self._deliveries)
+        arrows = diagram.arrows
         awaited = {*receivers, *(arrow for arrow in arrows if arrow.receiver in receivers)}
         if not awaited.issubset(self._awaited):
             self._awaited |= awaited
@@ -63,12 +87,7 @@ class ArrivalDelay:
         self, diagram: ClusterDiagram, copies: KeyCopies, receivers: set[NodeId]
     ) -> None:
         if receivers:
-            self._deliveries = tuple(
-                Arrow(each.sender, name, "hint", "warn")
-                for name in sorted(receivers)
-                for each in copies.nodes[name].arrivals
-                if each.kind == "hint" and each not in self._shown_copies.nodes[name].arrivals
-            )
+            self._deliveries = _hint_arrows(self._shown_copies, copies)
         elif diagram.client != self._shown.client or not any(
             copy.caught_up for copy in copies.nodes.values()
         ):

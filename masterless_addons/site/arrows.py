@@ -1,5 +1,5 @@
 """Chooses the messages that the picture draws. The ring has no time axis, so each pair of nodes gets
-at most one arrow.
+at most one arrow. Only a read can have two: an outdated reply, and its repair.
 """
 
 from __future__ import annotations
@@ -51,14 +51,18 @@ def with_request_arrows(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram
 def with_story_arrows(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
     """Draw the messages that the terminal has on its lifelines."""
     sides = {node.name: index for index, side in enumerate(diagram.sides) for node in side}
-    arrows: dict[frozenset[NodeId], Arrow] = {}
+    arrows: dict[tuple[NodeId, ...], Arrow] = {}
+    is_read = scene.narration is not None and scene.narration.read is not None
     for step in _by_importance(_story_steps(scene), scene):
         label = first_fitting(step.labels, _LABEL_COLUMNS) or "".join(step.labels[-1:])
+        if step.meaning is not None and step.meaning.kind == "outdated reply":
+            label = f"old {label}"
         for source, target, ending in step.links:
             # The wall already says that no message crosses it.
             if CLIENT not in (source, target) and sides.get(source) == sides.get(target):
                 arrow = Arrow(source, target, label, step.role, lost=ending == "lost")
-                arrows.setdefault(frozenset((source, target)), arrow)
+                course = (source, target) if is_read else tuple(sorted((source, target)))
+                arrows.setdefault(course, arrow)
     return diagram._replace(arrows=tuple(arrows.values()))
 
 

@@ -13,13 +13,14 @@ from typing import Any, Final
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 from textual import events
 from textual._xterm_parser import XTermParser
 from textual.app import App
 from textual.driver import Driver
 from textual.geometry import Size
 
-from cluster.sim.interactive.commands import SimCommand, SimResponse
+from cluster.sim.interactive.commands import AdvanceTime, SimCommand, SimResponse
 from cluster.sim.interactive.links import ReplayLink
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.workers import (
@@ -31,10 +32,12 @@ from cluster.sim.workers import (
     WorkFailedError,
     load_handler,
 )
+from masterless_addons.site.geometry import SQUARE_SIZE
 from masterless_addons.site.link_replay import LinkReplay
 
 PROGRESS_FILE: Final = Path("/app/completed.txt")
 """The copy of the list of completed lessons, which the page keeps in the browser's storage."""
+PLACES_MAX: Final = 30
 _ENTER: Final = "\x1b[?1049h\x1b[?25l\x1b[?1000h\x1b[?1006h\x1b[?2004h"
 """Selects the alternate screen, hides the cursor, and enables mouse reports and bracketed paste."""
 
@@ -58,6 +61,10 @@ class Page:
         self._post = post_message
         self.size = terminal_size
         """The columns and rows of the terminal."""
+        self.picture_size = (SQUARE_SIZE, SQUARE_SIZE)
+        """The width and height of the cluster's picture, in CSS pixels."""
+        self.places: dict[str, str] = {}
+        """Where the visitor of this tab has come to, by the fragment of a run or a lesson."""
         self.replies: dict[int, asyncio.Queue[PageMessage]] = {}
         """The unread messages of each running `WebWorker`."""
         self.fragment: str | None = None
@@ -70,6 +77,14 @@ class Page:
         if fragment != self.fragment:
             self.send("location", text=fragment, is_new=self.fragment is not None)
             self.fragment = fragment
+
+    def keep_place(self, fragment: str, place: str) -> None:
+        """Store the place at which a fragment opens in this tab. An empty place is its beginning."""
+        if place == self.places.get(fragment, ""):
+            return
+        others = [item for item in self.places.items() if item[0] != fragment]
+        self.places = dict(others[-PLACES_MAX:]) | ({fragment: place} if place else {})
+        self.send("places", text=msgspec.json.encode(self.places).decode())
 
     def send(self, kind: str, **fields: object) -> None:
         self._post(msgspec.json.encode({"type": kind, **fields}).decode())
@@ -117,6 +132,8 @@ class LocalSimulation:
     ) -> None:
         self.session = WatchSession()
         self.replay = LinkReplay(self.session, link)
+        self.rests_at = 0
+        """The simulated time at which the run waits for the visitor's first action, or 0."""
         self._is_seeking = is_seeking
         self._is_paused = is_paused
 
@@ -125,8 +142,16 @@ class LocalSimulation:
         request: SimCommand,
         on_progress: ProgressCallback | None = None,  # noqa: ARG002
     ) -> SimResponse:
+        is_seeking = self._is_seeking()
+        if (
+            isinstance(request, AdvanceTime)
+            and not is_seeking
+            and 0 < self.rests_at < request.until
+        ):
+            response = self.session.handle_command(replace(request, until=self.rests_at))
+            return replace(response, behind=True)
         return self.replay.handle_command(
-            request, is_seeking=self._is_seeking(), is_paused=self._is_paused()
+            request, is_seeking=is_seeking, is_paused=self._is_paused()
         )
 
     async def end(self) -> None:

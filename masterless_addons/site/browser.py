@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from string import punctuation
 from typing import Any
 
@@ -19,7 +20,7 @@ from cluster.sim.interactive.links import (
 from cluster.sim.workers import WORKER_FACTORY, WorkerHandle
 from masterless_addons.site.bridge import PROGRESS_FILE, Page, PageDriver, PageMessage, WebWorker
 from masterless_addons.site.cluster_app import FRONT_PAGE, PageClusterApp
-from masterless_addons.site.page_app import LESSON_LIST, PageApp
+from masterless_addons.site.page_app import DASHBOARD, LESSON_LIST, PageApp
 from tui.draw.themes import AppearanceOptions
 from tui.names import TABS_BY_NAME
 from tui.sources.simulated import SESSION
@@ -33,6 +34,8 @@ class PageSettings(Struct, frozen=True):
     size: tuple[int, int]
     progress: str
     motion: bool
+    places: str = ""
+    """The JSON text that `Page.keep_place` has stored in this tab."""
 
 
 class Site:
@@ -41,6 +44,8 @@ class Site:
     def __init__(self, settings_json: str, post_message: Callable[[str], None]) -> None:
         self._visit = msgspec.json.decode(settings_json, type=PageSettings)
         self._page = Page(post_message, self._visit.size)
+        with suppress(msgspec.DecodeError):
+            self._page.places = msgspec.json.decode(self._visit.places, type=dict[str, str])
         PROGRESS_FILE.write_text(self._visit.progress, "utf-8")
         self.app: PageApp | None = None
         self._destination: str | None = self._visit.fragment.removeprefix("#")
@@ -60,24 +65,27 @@ class Site:
         destination, self._destination = self._destination, None
         if destination is not None:
             return destination
+        if self.app is not None and self.app.destination is not None:
+            return self.app.destination
         if isinstance(self.app, PageClusterApp):
             return f"lesson={self.app.menu.lesson.number}"
         return ""
 
     def _create_app(self, fragment: str) -> PageApp:
-        if fragment.rstrip(punctuation) == LESSON_LIST:
-            fragment = LESSON_LIST
-        run = "" if fragment == LESSON_LIST else fragment
+        view = fragment.rstrip(punctuation)
+        run = "" if view in (LESSON_LIST, DASHBOARD) else fragment
         link, appearance = self._parse_fragment(run), AppearanceOptions(motion=self._visit.motion)
         if link.lesson:
             from masterless_addons.site.tutorial import create_tutorial
 
             app = create_tutorial(self._page, link.lesson, appearance)
         else:
+            if view != DASHBOARD and (place := self._page.places.get(run)):
+                link = self._parse_fragment(place)
             app = PageClusterApp(link, self._visit.fingerprint, appearance, run)
         app.attach(self._page)
-        if fragment == LESSON_LIST:
-            app.try_navigate(fragment)
+        if view in (LESSON_LIST, DASHBOARD):
+            app.try_navigate(view)
         return app
 
     def _navigate(self, fragment: str) -> None:
@@ -111,6 +119,10 @@ class Site:
         message, app = msgspec.json.decode(message_json, type=PageMessage), self.app
         if message.type == "resize":
             self._page.size = message.size
+        if message.type == "picture":
+            self._page.picture_size = message.size
+        if message.type == "progress":  # Another tab has completed a lesson.
+            PROGRESS_FILE.write_text(message.text, "utf-8")
         if message.type == "navigate":
             self._navigate(message.text)
         if message.type == "reply" and message.job in self._page.replies:
@@ -119,6 +131,8 @@ class Site:
             return
         if message.type == "resize":
             driver.resize()
+        elif message.type == "picture":
+            app.state.request_repaint()
         elif message.type == "input":
             driver.feed_input(message.text)
         elif message.type == "button" and not app.state.closing:

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.config import SECOND
+from cluster.config import SECOND, TimeUs
 from cluster.demo_key.writer import WriterOrder
 from cluster.sim.interactive.commands import (
     AdvanceTime,
@@ -29,6 +29,7 @@ from cluster.values.steps import StepCommand
 
 ACTION_SHOWN_US: Final = 4 * SECOND
 """The least real time for which an action is shown at normal speed."""
+_RESULT_US: Final = SECOND
 
 
 class LinkReplay:
@@ -53,6 +54,13 @@ class LinkReplay:
     @property
     def is_playing(self) -> bool:
         return bool(self.pending) or self._hold_us > 0
+
+    def skip(self) -> TimeUs:
+        """Stop showing the actions, and return the time at which the last one has its result."""
+        self._hold_us, now = 0, self._session.simulation.world.now
+        for at, action in self.pending[-1:]:
+            return at + _RESULT_US if _is_shown(action) else at
+        return now
 
     def handle_command(
         self, command: SimCommand, *, is_seeking: bool, is_paused: bool = False

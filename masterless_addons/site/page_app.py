@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from cluster.values.members import NodeId
 from masterless_addons.site.bridge import Page, PageDriver
 from masterless_addons.site.content import PageStatus, button_groups
 from masterless_addons.site.controls import explain_disabled
@@ -15,6 +16,8 @@ from masterless_addons.site.svg import Markup
 from tui.dashboard.app import MasterlessApp
 from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.frame import Frame
+from tui.draw.node_box import NodeBox
+from tui.explain.followed import followed_copies
 from tui.keys import PROGRAM
 from tui.names import Action
 from tui.offers.model import Offer
@@ -36,6 +39,8 @@ NEEDS_A_TERMINAL: Final[dict[Action, str]] = {
 UNSUPPORTED: Final = frozenset(NEEDS_A_TERMINAL)
 LESSON_LIST: Final = "lessons"
 """The fragment of the list of lessons."""
+DASHBOARD: Final = "dashboard"
+"""The fragment of the cluster's dashboard, if the visitor has opened it instead of the picture."""
 DISABLED: Final = "disabled "
 """The prefix with which the page reports a press of a disabled button."""
 VERDICT_CHARACTERS: Final = 120
@@ -44,7 +49,23 @@ VERDICT_CHARACTERS: Final = 120
 
 def page_diagram(scene: Scene) -> ClusterDiagram:
     """Return the cluster picture with the client's latest request."""
-    return describe_cluster(scene)._replace(client=client_box(scene))
+    return with_hint_notes(describe_cluster(scene)._replace(client=client_box(scene)), scene)
+
+
+def with_hint_notes(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
+    """Mark each running replica that also keeps a hint."""
+    copies = followed_copies(scene).nodes
+
+    def marked(node: NodeBox) -> NodeBox:
+        copy = copies.get(NodeId(node.name))
+        if copy is None or node.stored is None or copy.last_known:
+            return node
+        if not (copy.is_replica and copy.hints_for):
+            return node
+        notes = f"+ hint for {' '.join(copy.hints_for)}", "+ hints"
+        return node._replace(stored=node.stored._replace(notes=notes, note_role="warn"))
+
+    return diagram._replace(sides=tuple(tuple(map(marked, side)) for side in diagram.sides))
 
 
 class PageApp(MasterlessApp):
@@ -52,12 +73,14 @@ class PageApp(MasterlessApp):
 
     is_replaced = False
     """Whether the browser has navigated to something that another app must show."""
+    destination: str | None = None
+    """The fragment that the visitor has chosen with a button, if another app must show it."""
 
     def attach(self, page: Page) -> None:
         """Connect the app to the page, before it runs."""
         self.page, self._status = page, PageStatus()
         self._regions: tuple[list[tuple[int, int, int, int]], bool] = ([], False)
-        self._diagram: ClusterDiagram | Markup | None = None
+        self._drawn: tuple[ClusterDiagram | Markup, tuple[int, int]] | None = None
         self.draws_controls = False
         driver: Any = partial(PageDriver, page)
         self.driver_class = driver
@@ -101,9 +124,12 @@ class PageApp(MasterlessApp):
         return page_diagram(scene)
 
     def _send_diagram(self, scene: Scene) -> None:
-        if has_state_to_draw(scene.view) and (diagram := self.diagram(scene)) != self._diagram:
-            self._diagram = diagram
-            svg = diagram.source if isinstance(diagram, Markup) else diagram_to_svg(diagram)
+        if not has_state_to_draw(scene.view):
+            return
+        diagram, box = self.diagram(scene), self.page.picture_size
+        if (diagram, box) != self._drawn:
+            self._drawn = diagram, box
+            svg = diagram.source if isinstance(diagram, Markup) else diagram_to_svg(diagram, box)
             self.page.send("diagram", text=svg)
 
     def _send_status(self, scene: Scene) -> None:
@@ -134,7 +160,9 @@ class PageApp(MasterlessApp):
             state = scene.stepping.state
             progress = f"{state.operation} {state.progress}. " if state.operation else ""
             return replace(status, verdict=f"{progress}Time stands still.", tone="warn")
-        line = brief_verdict(scene.view, scene.now, VERDICT_CHARACTERS, show_rates=False)
+        line = brief_verdict(
+            scene.view, scene.now, VERDICT_CHARACTERS, show_rates=False, quorums=scene.quorums
+        )
         return replace(status, verdict=line.text, tone=line.tone)
 
     def fragment(self) -> str:

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from cluster.values.members import NodeId
 from masterless_addons.site.arrows import with_story_arrows
 from masterless_addons.site.figures import Row, designs_figure, table_figure
 from masterless_addons.site.page_app import page_diagram
@@ -14,11 +13,9 @@ from masterless_addons.site.svg import Markup
 from tui.dashboard.path.situation import Situation
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram
 from tui.draw.node_box import NodeBox, StoredValue
-from tui.explain.followed import followed_copies
 from tui.explain.fork_picture import ForkPicture, VersionCard, fork_picture
 from tui.explain.guided_rows import lost_hint_rows
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture.client import with_stale_result
 from tui.view.format import capitalized
 
 
@@ -29,31 +26,19 @@ def cluster_picture(scene: Scene) -> ClusterDiagram:
     read = scene.narration.read if scene.narration is not None else None
     if read is not None:
         scene = replace(scene, operation=read.operation)
-    diagram = _with_hint_notes(with_story_arrows(page_diagram(scene), scene), scene)
-    diagram = diagram._replace(arrows=tuple(_arrows_of_step(diagram, scene)))
-    if read is not None and read.is_stale and diagram.client is not None:
-        return diagram._replace(client=with_stale_result(diagram.client, read.operation.values))
-    return diagram
+    diagram = _with_lost_hint(with_story_arrows(page_diagram(scene), scene), scene)
+    return diagram._replace(arrows=tuple(_arrows_of_step(diagram, scene)))
 
 
-def _with_hint_notes(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
-    """Mark each replica that also keeps a hint, and the node that has lost one."""
-    copies = followed_copies(scene).nodes
+def _with_lost_hint(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
+    """Mark the node that has lost a hint."""
     rows = lost_hint_rows(scene.view, scene.now) if scene.step_picture.draws_lost_hint else ()
     marks = (mark for row in rows for mark in row.marks)
     wiped = [mark.node for mark in marks if mark.meaning and mark.meaning.kind == "hint lost"]
+    lost = StoredValue("missing", notes=("disk wiped",), note_role="bad", placeholder="hint lost")
 
     def marked(node: NodeBox) -> NodeBox:
-        copy = copies.get(NodeId(node.name))
-        if node.name in wiped:
-            lost = StoredValue(
-                "missing", notes=("disk wiped",), note_role="bad", placeholder="hint lost"
-            )
-            return node._replace(stored=lost)
-        if copy is None or node.stored is None or not (copy.is_replica and copy.hints_for):
-            return node
-        notes = f"+ hint for {' '.join(copy.hints_for)}", "+ hints"
-        return node._replace(stored=node.stored._replace(notes=notes, note_role="warn"))
+        return node._replace(stored=lost) if node.name in wiped else node
 
     return diagram._replace(sides=tuple(tuple(map(marked, side)) for side in diagram.sides))
 

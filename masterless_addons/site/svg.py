@@ -10,7 +10,8 @@ from tui.view.text_width import text_width
 
 _CHARACTER_WIDTH: Final = 0.66
 """Width that a character is assumed to have, in units of the font size."""
-_FONT_SIZE_MIN: Final = 8
+_FONT_SIZE_MIN: Final = 11
+"""The smallest size that is legible on a phone, where one unit is one CSS pixel."""
 
 
 class Markup(NamedTuple):

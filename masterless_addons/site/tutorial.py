@@ -28,9 +28,21 @@ from masterless_addons.site.content import (
 )
 from masterless_addons.site.controls import control_groups, needed_group
 from masterless_addons.site.lesson_picture import focus_diagram
-from masterless_addons.site.page_app import LESSON_LIST, VERDICT_CHARACTERS, PageApp, page_diagram
+from masterless_addons.site.lesson_places import (
+    LessonPlace,
+    PageLessonBackend,
+    format_place,
+    parse_place,
+    try_reach,
+)
+from masterless_addons.site.page_app import (
+    LESSON_LIST,
+    VERDICT_CHARACTERS,
+    PageApp,
+    page_diagram,
+    with_hint_notes,
+)
 from talk.learn.app import TutorialApp
-from talk.learn.backends import RealTimeSimLessonBackend
 from talk.learn.card_text import card_sections, challenge_text
 from talk.learn.cli import SEED
 from talk.learn.hashing_panels import WIDE_PANELS
@@ -42,9 +54,11 @@ from talk.learn.screen import PREDICT_FIRST, STRIPS, displayed_diagram
 from talk.learn.state import LessonState
 from talk.pictures.animations import BroadcastTraces
 from talk.pictures.lesson_focus import focus_of, focus_scene, lesson_verdict
+from tui.dashboard.selection import open_screen
 from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.frame import StyledText
 from tui.draw.themes import AppearanceOptions
+from tui.names import TABS_BY_NAME
 from tui.offers.model import Offer, OfferGroup
 from tui.scene import Scene
 
@@ -61,6 +75,9 @@ def load_lessons() -> tuple[Sequence[Lesson], BroadcastTraces]:
 
 
 class PageTutorial(PageApp, TutorialApp):
+    _returns_to: LessonPlace | None = None
+    """The place that the lesson is returning to, without showing the steps before it."""
+
     def paint(self, now: int) -> None:
         # On a slow device, unread facts would make every node look silent.
         self.feed.apply_all_facts()
@@ -68,11 +85,51 @@ class PageTutorial(PageApp, TutorialApp):
 
     def fragment(self) -> str:
         lesson = self._requested or (self.session and self.session.state.lesson)
-        return LESSON_LIST if self.in_menu or not lesson else f"lesson={lesson.number}"
+        if self.in_menu or not lesson:
+            return LESSON_LIST
+        tabs = (
+            name for name, screen in TABS_BY_NAME.items() if screen == self.state.selection.screen
+        )
+        tab = next(tabs, "overview")
+        return _fragment_of(lesson) + ("" if tab == "overview" else f"&tab={tab}")
 
     def try_navigate(self, fragment: str) -> bool:
         self.in_menu = fragment == LESSON_LIST
+        if self.in_menu:
+            self.completed.reload()
+        elif (screen := TABS_BY_NAME.get(fragment.partition("&tab=")[2] or "overview")) is not None:
+            self.state.selection = open_screen(self.state.selection, screen)
         return fragment == self.fragment()
+
+    # --- the reader's place ----------------------------------------------------------------------
+
+    async def _switch_lesson(self) -> None:
+        assert self._requested is not None
+        self._returns_to = parse_place(self.page.places.get(_fragment_of(self._requested), ""))
+        await super()._switch_lesson()
+
+    def action_restart(self) -> None:
+        if self.session is not None and not self.in_menu:
+            self.page.keep_place(_fragment_of(self.session.state.lesson), "")
+        super().action_restart()
+
+    def _is_starting(self) -> bool:
+        return self._returns_to is not None or super()._is_starting()
+
+    def _focus_dashboard_on_step(self) -> None:
+        session = self.session
+        if session is not None and self._requested is None:
+            if self._returns_to is not None and try_reach(session, self._returns_to):
+                self._returns_to = None
+            if isinstance(session.backend, PageLessonBackend):
+                session.backend.is_hurried = self._returns_to is not None
+            if self._returns_to is None and session.state.phase == "ready":
+                is_left = self.in_menu and session.state.is_complete
+                place = "" if is_left else format_place(session.state)
+                self.page.keep_place(_fragment_of(session.state.lesson), place)
+        super()._focus_dashboard_on_step()
+
+    # --- the page --------------------------------------------------------------------------------
 
     def press_button(self, name: str) -> None:
         if name == "cluster":
@@ -89,7 +146,9 @@ class PageTutorial(PageApp, TutorialApp):
             return lesson_list_status(self.menu)
         if (session := self.session) is None or self._is_starting():
             lesson = self.menu.lesson
-            card = plain_card(lesson.title, "Starting a cluster…", caption=lesson.label)
+            place = self._returns_to
+            text = f"Returning to step {place.shown + 1}…" if place else "Starting a cluster…"
+            card = plain_card(lesson.title, text, caption=lesson.label)
             return PageStatus(mode="tutorial", live=True, card=card)
         state = session.state
         main = _main_buttons(state, offers, session.wait_description)
@@ -137,10 +196,16 @@ class PageTutorial(PageApp, TutorialApp):
         focus = focus_of(view, scene)
         scene = focus_scene(scene, focus)
         diagram = focus_diagram(page_diagram(scene), scene, focus)
+        if not focus.versions:
+            diagram = with_hint_notes(diagram, scene)
         if diagram.pin is not None and (beside := view.options.get("beside")):
             other = page_diagram(replace(scene, followed_key=beside))
             diagram = diagram._replace(compared_pin=other.pin)
         return diagram
+
+
+def _fragment_of(lesson: Lesson) -> str:
+    return f"lesson={lesson.number}"
 
 
 def _action_groups(state: LessonState, offers: list[Offer]) -> tuple[ButtonGroup, ...]:
@@ -245,8 +310,6 @@ def create_tutorial(page: Page, lesson_number: int, appearance: AppearanceOption
             "warning", text=f"This site has no lesson {lesson_number}. Choose one from the list."
         )
     completed = _load_completed_lessons(page)
-    app = PageTutorial(
-        lessons, first, lambda: RealTimeSimLessonBackend(SEED), completed, appearance
-    )
+    app = PageTutorial(lessons, first, lambda: PageLessonBackend(SEED), completed, appearance)
     app.animations.film = film
     return app

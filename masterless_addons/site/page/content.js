@@ -9,6 +9,7 @@ const create = (tag, className = "", textContent = "") => Object.assign(document
 const isVisible = (target) => target.checkVisibility({ visibilityProperty: true });
 let shown = { mode: "cluster", card: { story: "" }, groups: [] };
 let isSelecting = false;
+let announced = "";
 
 // Records whether the visitor's latest click may select a node in the picture, whose actions should then be visible.
 function expectSelection(isExpected) {
@@ -72,6 +73,9 @@ function showCard({ caption, title, paragraphs }) {
   const lines = [...paragraphs];
   if (title) lines.unshift({ tag: "h2", text: [[title, ""]] });
   if (caption) lines.unshift({ tag: "div", text: [[caption, "muted"]] });
+  const gist = JSON.stringify(lines).replace(/\b[\d.,]+ s\b/g, "");
+  element("text").setAttribute("aria-live", gist === announced ? "off" : "polite"); // A countdown is announced once.
+  announced = gist;
   const items = lines.map((line, index) => ({ ...line, id: JSON.stringify([index, line]) }));
   showItems(element("text"), "line", items, createLine);
 }
@@ -102,12 +106,15 @@ function revealChanges(before, after) {
     element("panel").scrollTo(0, 0);
     element("controls").scrollTo(0, 0);
     if (after.card.caption) reveal(element("card"));
+    if (after.is_challenge) reveal(element("actions"));
   } else if (isSelecting && hasChanged((group) => group.id === "nodes")) {
     const actions = document.querySelector("[data-group=needed], [data-group=node]");
     actions?.closest("details")?.setAttribute("open", "");
-    reveal(after.is_challenge ? actions?.querySelector("button") : actions); // A challenge has little room.
+    reveal(actions);
     if (!after.is_challenge) reveal(document.querySelector("[data-group=data] button")); // Write and Read stay in view.
   }
+  const hasMessages = ({ groups }) => groups.some((group) => group.id === "messages");
+  if (after.is_challenge && hasMessages(after) && !hasMessages(before)) reveal(document.querySelector("[data-group=messages]"));
   if (hasChanged((group) => group.place === "choices")) reveal(document.querySelector("#choices [aria-pressed=true]"));
 }
 

@@ -5,6 +5,7 @@
 
 const WORKER = new URL("worker.js", document.currentScript.src);
 const PROGRESS_KEY = `masterless-lessons:${new URL(".", location).pathname}`;
+const PLACES_KEY = `masterless-places:${new URL(".", location).pathname}`;
 const settings = JSON.parse(document.body.dataset.settings);
 const isTouch = matchMedia("(pointer: coarse)").matches;
 const jobs = new Map();
@@ -15,12 +16,20 @@ let copies = {}; // URLs of the runtime's files in memory. A new build may have 
 const send = (message) => worker?.postMessage(JSON.stringify(message));
 const type = (text) => send({ type: "input", text: text.toWellFormed() }); // Python rejects a lone surrogate.
 
-function storage(use) {
+function storage(use, area = "localStorage") {
   try {
-    return use(localStorage);
+    return use(window[area]);
   } catch {
     return null; // The browser blocks storage, so progress lasts only for this visit.
   }
+}
+
+const storedProgress = () => storage((store) => store.getItem(PROGRESS_KEY))?.toWellFormed() ?? "";
+
+// Adds lessons to the stored ones, because another tab may have completed some.
+function saveProgress({ text }) {
+  const names = new Set(`${storedProgress()}\n${text}`.split("\n").filter(Boolean));
+  storage((store) => store.setItem(PROGRESS_KEY, [...names].map((name) => `${name}\n`).join("")));
 }
 
 function fail(reason) {
@@ -87,7 +96,8 @@ const HANDLERS = {
   regions: showRegions,
   location: showLocation,
   copies: keepCopies,
-  progress: ({ text }) => storage((store) => store.setItem(PROGRESS_KEY, text)),
+  progress: saveProgress,
+  places: ({ text }) => storage((store) => store.setItem(PLACES_KEY, text), "sessionStorage"),
   copy: ({ text }) => navigator.clipboard?.writeText(text).catch(() => {}),
   warning: ({ text }) => (element("warning").textContent = text),
   share,
@@ -115,6 +125,10 @@ function press({ target, detail }) {
   if (detail && !isTouch) focusKeys(); // After a mouse click, the dashboard's keys keep working.
 }
 
+function reportPictureSize([{ contentRect: { width, height } }]) {
+  if (width && height) send({ type: "picture", size: [Math.floor(width), Math.floor(height)] });
+}
+
 async function start() {
   if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function") {
     return fail("This browser cannot run the live cluster, which needs WebAssembly.");
@@ -127,7 +141,8 @@ async function start() {
     fragment: location.hash,
     fingerprint: settings.fingerprint,
     size: [120, 36],
-    progress: storage((store) => store.getItem(PROGRESS_KEY))?.toWellFormed() ?? "",
+    progress: storedProgress(),
+    places: storage((store) => store.getItem(PLACES_KEY), "sessionStorage")?.toWellFormed() ?? "",
     motion: !matchMedia("(prefers-reduced-motion: reduce)").matches,
   };
   worker = startWorker({ visit }, (message) => opened.then(() => HANDLERS[message.type](message)));
@@ -135,6 +150,8 @@ async function start() {
   reportVisibility();
   document.addEventListener("visibilitychange", reportVisibility);
   document.addEventListener("click", press);
+  new ResizeObserver(reportPictureSize).observe(element("diagram"));
+  addEventListener("storage", ({ key }) => key === PROGRESS_KEY && send({ type: "progress", text: storedProgress() }));
   addEventListener("hashchange", () => {
     if (document.body.dataset.state === "failed") location.reload();
     else send({ type: "navigate", text: location.hash.slice(1) });

@@ -28,7 +28,7 @@ function fit(addon) {
   const isNarrow = clientWidth < 700;
   const { columns, rows } = isNarrow ? NARROW : FULL;
   const largest = Math.floor(Math.min(clientWidth / columns / CELL.width, clientHeight / rows / CELL.height));
-  terminal.options.fontSize = Math.max(isNarrow ? 10 : 11, Math.min(largest, 22));
+  terminal.options.fontSize = Math.max(11, Math.min(largest, 22));
   const size = addon.proposeDimensions();
   const footerRows = isNarrow ? 1 : 0; // A narrow picture also clips the keyboard shortcuts.
   terminal.resize(size.cols, size.rows + HEADER_ROWS + footerRows);

@@ -21,6 +21,12 @@ def drawn_client(svg: str) -> tuple[str, ...]:
     return tuple(text.text or "" for text in texts)[1:]
 
 
+def drawn_arrows(svg: str) -> dict[tuple[str, ...], str]:
+    """Return the label of each message, by its sender and its receiver."""
+    groups = (each for each in fromstring(svg)[-1] if each.attrib["class"].startswith("arrow"))
+    return {tuple(each.attrib["data-id"].split()[:2]): "".join(each.itertext()) for each in groups}
+
+
 def hint_receivers(svg: str) -> list[str]:
     """Return the node at which each arrow of a hint points."""
     arrows = fromstring(svg).iterfind(".//*[@class='arrow warn']")

@@ -8,7 +8,7 @@ from xml.etree.ElementTree import fromstring
 
 import pytest
 
-from masterless_addons.site import diagram
+from masterless_addons.site import geometry
 from masterless_addons.site.diagram import diagram_to_svg
 from tests.addons.site.drawing import drawn_client, drawn_values
 from tui.draw.cluster_diagram import Arrow, ClientBox, ClusterDiagram, RingMarker
@@ -42,12 +42,27 @@ def test_a_long_value_is_shortened_but_a_screen_reader_gets_all_of_it() -> None:
     assert f"<title>n1, {value}</title>" in svg
 
 
+@pytest.mark.parametrize("box", [(420, 420), (382, 320), (382, 304)])
 @pytest.mark.parametrize("count", range(1, 13))
-def test_nodes_fit_inside_the_ring_without_overlapping(count: int) -> None:
-    layout = diagram._place_nodes([[NodeBox(f"n{n}", f"n{n}") for n in range(count)]])
-    width, height = diagram.CARD_WIDTH * layout.scale, diagram.CARD_HEIGHT * layout.scale
+def test_nodes_fit_inside_the_ring_without_overlapping(count: int, box) -> None:
+    canvas = geometry.fit_canvas(cluster_with("milk"), box)
+    nodes = [NodeBox(f"n{n}", f"n{n}") for n in range(count)]
+    layout = geometry.place_nodes([nodes], canvas, has_ring=True)
+    width, height = geometry.CARD_WIDTH * layout.scale, geometry.CARD_HEIGHT * layout.scale
+    inner = canvas.beside_band(-geometry.BAND_WIDTH / 2)
     for at in layout.centres.values():
-        corner = hypot(abs(at.x) + width / 2, abs(at.y) + height / 2)
-        assert corner < diagram.BAND_RADIUS - diagram.BAND_WIDTH / 2
+        assert hypot((abs(at.x) + width / 2) / inner.x, (abs(at.y) + height / 2) / inner.y) < 1
     for one, other in combinations(layout.centres.values(), 2):
         assert abs(one.x - other.x) > width or abs(one.y - other.y) > height
+
+
+@pytest.mark.parametrize("count", range(1, 7))
+def test_nodes_without_a_ring_fit_the_lowest_picture(count: int) -> None:
+    canvas = geometry.fit_canvas(cluster_with("milk")._replace(arcs=()), (382, 220))
+    nodes = [NodeBox(f"n{n}", f"n{n}") for n in range(count)]
+    centres = geometry.place_nodes([nodes], canvas, has_ring=False).centres.values()
+    for one, other in combinations(centres, 2):
+        assert (
+            abs(one.x - other.x) > geometry.CARD_WIDTH
+            or abs(one.y - other.y) > geometry.CARD_HEIGHT
+        )

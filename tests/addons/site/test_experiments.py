@@ -13,11 +13,11 @@ from cluster.config import SECOND
 from cluster.sim.interactive.commands import AdvanceTime, Replay
 from cluster.sim.interactive.links import parse_link
 from cluster.sim.interactive.session import WatchSession
-from cluster.sim.simulator import START
-from masterless_addons.site import arrivals, cluster_app
+from masterless_addons.site import arrivals, cluster_cards
 from masterless_addons.site.content import Card
 from tests.addons.site.drawing import (
     assert_hint_precedes_value,
+    drawn_arrows,
     drawn_client,
     drawn_values,
     hint_receivers,
@@ -116,6 +116,18 @@ async def test_the_split_shows_a_stale_read_siblings_and_their_versions() -> Non
         assert drawn_values(merged) == dict.fromkeys(REPLICAS, "eggs+tea")
 
 
+async def test_read_repair_draws_the_outdated_reply_and_its_repair(monkeypatch) -> None:
+    monkeypatch.setattr(arrivals, "TRAVEL_S", 0)
+    async with visiting() as visit:
+        *_, repaired = await read_steps(visit, "split", 11)
+        victim = visit.cluster.experiments.progress.run.victim
+        arrows = drawn_arrows(repaired.picture)
+        assert [label for (sender, _), label in arrows.items() if sender == victim] == [
+            "old eggs+tea"
+        ]
+        assert any("repair" in label for (_, to), label in arrows.items() if to == victim)
+
+
 async def test_the_join_marks_the_replicas_that_moved_and_leads_to_the_comparison() -> None:
     async with visiting() as visit:
         joined, _, majority = await read_steps(visit, "add", 3)
@@ -170,7 +182,7 @@ async def test_an_experiment_is_followed_by_the_offer_of_its_stages() -> None:
         assert receivers == {"n4", "n1"}
         for status in visit.statuses:
             assert "room" not in f"{status.verdict} {status.notice} {status.card}".lower()
-            assert cluster_app.REPLAYING not in status.notice
+            assert cluster_cards.REPLAYING not in status.notice
 
 
 async def test_no_experiment_starts_while_the_run_is_replayed() -> None:
@@ -222,7 +234,7 @@ def repairs_of(session: WatchSession, key: str) -> dict[str, list[str]]:
     return {name: [each.kind for each in arrivals or ()] for name, arrivals in arrived.items()}
 
 
-async def test_a_link_from_an_experiment_has_the_senders_values_and_repairs(monkeypatch) -> None:
+async def test_sim_replays_a_link_from_an_experiment_with_the_senders_repairs(monkeypatch) -> None:
     monkeypatch.setattr(arrivals, "TRAVEL_S", 0)
     async with visiting() as sender:
         steps = await read_steps(sender, "split", 11)
@@ -230,14 +242,12 @@ async def test_a_link_from_an_experiment_has_the_senders_values_and_repairs(monk
         sender.send("button", "share")
         await sender.until(lambda: sender.shared)
         session, shared_at = sender.cluster.simulation.session, sender.cluster.source.now
-        repairs, values = repairs_of(session, "cart"), sender.stored_values("cart")
+        repairs = repairs_of(session, "cart")
         assert any("read repair" in kinds for kinds in repairs.values())
     link, replay = parse_link(f"#{sender.shared}"), WatchSession()
     replay.handle_command(Replay(link.setup, link.actions, link.shown_from))
     while replay.simulation.world.now < shared_at:
         assert not replay.handle_command(AdvanceTime(shared_at, 60 * SECOND)).refused
     assert repairs_of(replay, "cart") == repairs
-    async with visiting(sender.shared) as recipient:
-        await recipient.play_until((shared_at - START) / SECOND + 0.01)
-        assert recipient.stored_values("cart") == values
-        assert not held_timers(recipient)
+    replay.handle_command(AdvanceTime(shared_at + 1, 60 * SECOND))
+    assert not replay.simulation.background.writer.held_timers

@@ -8,11 +8,12 @@ from functools import partial
 import pytest
 
 from cluster.config import SECOND
+from cluster.experiments.compare.results import SCHEDULES
 from cluster.sim.interactive.commands import AdvanceTime
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
-from masterless_addons.site import cluster_app, tutorial
+from masterless_addons.site import cluster_cards, tutorial
 from masterless_addons.site.manual import SCENARIO
 from talk.learn.card_text import _blocks_to_sections
 from talk.learn.lesson import open_lessons
@@ -137,9 +138,9 @@ async def test_data_is_reported_as_lost_only_when_its_last_copy_is_wiped(
 ) -> None:
     async with visiting(f"{MILK}&{actions}") as visit:
         await wipe(visit, *wiped.split())
-        assert visit.status.card.title == cluster_app.TITLE
+        assert visit.status.card.title == cluster_cards.TITLE
         await wipe(visit, last_copy)
-        assert visit.status.card.title == cluster_app.ANSWER
+        assert visit.status.card.title == cluster_cards.ANSWER
         reason = "".join(words for words, _ in visit.status.card.paragraphs[0].text)
         assert f"cart = {value} " in reason
         assert re.findall(r"n\d", reason) == sorted([*wiped.split(), last_copy])
@@ -154,7 +155,7 @@ async def test_killed_replicas_can_be_wiped_and_a_disabled_button_says_why() -> 
             await visit.press(f"select {node}")
             await visit.press(f"wipe {node}")
             await visit.until(lambda node=node: not visit.offers(f"wipe {node}"))
-        await visit.until(lambda: visit.status.card.title == cluster_app.ANSWER)
+        await visit.until(lambda: visit.status.card.title == cluster_cards.ANSWER)
         visit.send("button", "disabled wipe")
         await visit.until(lambda: "n5 was wiped" in visit.status.notice)
 
@@ -168,15 +169,15 @@ async def test_a_link_from_an_earlier_front_page_keeps_its_background_clients() 
 
 async def test_a_link_says_that_it_is_replaying_until_its_last_action_was_shown() -> None:
     async with visiting(f"{MILK}&do=5.5+kill+n5&do=5.6+start+n5") as visit:
-        await visit.until(lambda: cluster_app.REPLAYING not in visit.status.notice)
+        await visit.until(lambda: cluster_cards.REPLAYING not in visit.status.notice)
         assert len(visit.cluster.simulation.session.simulation.done) == 3
-        titles = [s.card.title for s in visit.statuses if cluster_app.REPLAYING in s.notice]
+        titles = [s.card.title for s in visit.statuses if cluster_cards.REPLAYING in s.notice]
         assert list(dict.fromkeys(titles))[-2:] == ["Kill n5", "Start n5"]
 
 
 async def test_a_link_with_a_failure_ends_with_the_offer_of_a_walk() -> None:
     async with visiting(f"{MILK}&at=5&do=5.5+kill+n5") as visit:
-        await visit.until(lambda: cluster_app.REPLAYING not in visit.status.notice)
+        await visit.until(lambda: cluster_cards.REPLAYING not in visit.status.notice)
         assert "replay" in [button.id for button in visit.status.groups[-1].buttons]
 
 
@@ -194,7 +195,7 @@ async def test_a_link_says_that_it_is_paused_until_the_visitor_returns(button: s
                 await app.source._request(AdvanceTime(START + 20 * SECOND, 60 * SECOND))
         assert len(app.simulation.session.simulation.done) == 2
         await visit.press("live" if button == "replay" else "freeze")
-        await visit.until(lambda: f"{cluster_app.REPLAYING}: 2 of 2" in visit.status.notice)
+        await visit.until(lambda: f"{cluster_cards.REPLAYING}: 2 of 2" in visit.status.notice)
 
 
 async def test_the_undo_button_does_not_promise_to_undo_a_write() -> None:
@@ -317,3 +318,67 @@ async def test_the_tutorial_opens_the_first_unfinished_lesson_and_back_returns()
         visit.go_back()
         await visit.until(lambda: visit.status.mode == "cluster")
         assert (visit.history, visit.cluster.source.setup.seed) == (["seed=2"], 2)
+
+
+QUIET = f"{MILK}&rooms=0&answers_per_s=0"
+
+
+async def test_free_play_marks_a_stale_read_and_every_hint() -> None:
+    writes = "do=4.2+writer+write&do=6+split+n4,n5&do=9+writer+write+through=n5"
+    async with visiting(
+        f"#partitions=8&profile=interactive&rooms=0&answers_per_s=0&{writes}&at=10"
+    ) as visit:
+        assert "+ hint for n" in visit.diagram
+        for node, result in (("n3", "stale: milk"), ("n5", "got tea")):
+            await visit.press(f"select {node}")
+            await visit.until(lambda: visit.cluster.state.selection.selected == node)  # noqa: B023
+            await visit.press("read")
+            await visit.until(lambda: drawn_client(visit.diagram) == ("read cart", result))  # noqa: B023
+
+
+async def test_free_play_announces_a_removal_and_then_reports_it() -> None:
+    async with visiting(f"{QUIET}&do=5+kill+n1&at=8") as visit:
+        await visit.until(
+            lambda: re.search(r"In \d+\.\d s: n1 will be removed", str(visit.status.card))
+        )
+        assert "n1" in visit.cluster.feed.view.nodes["n2"].ring.members
+        await visit.play_until(40)
+        await visit.until(lambda: "n1 was removed from the ring" in str(visit.status.card))
+        assert "n1" not in visit.cluster.feed.view.nodes["n2"].ring.members
+
+
+async def test_the_stage_of_the_hints_has_the_nodes_of_the_write() -> None:
+    faults = "do=5+kill+n5&do=6+kill+n1&do=8+put+n2+cart+tea&do=10+start+n5&do=14+start+n1"
+    async with visiting(f"{QUIET}&{faults}&at=18") as visit:
+        await visit.press("replay")
+        while "Keep hints" not in visit.status.card.caption:
+            card = visit.status.card
+            await visit.press("next stage")
+            await visit.until(lambda: visit.status.card != card)  # noqa: B023
+        assert "n1 and n5" in str(visit.status.card)
+        assert visit.diagram.count('class="node down"') == 2
+
+
+async def test_metrics_counts_the_requests_of_the_visitor() -> None:
+    async with visiting(f"{QUIET}&do=6+get+n2+cart&do=7+get+n2+cart&at=10&tab=metrics") as visit:
+        assert visit.shows("reads and writes per second", SIZES[0])
+        assert not visit.shows("No client requests", SIZES[0])
+
+
+async def test_the_verdict_uses_the_quorums_of_the_visitor() -> None:
+    async with visiting(f"{QUIET}&do=5+isolate+n1&at=12") as visit:
+        assert "fail through n1" in visit.status.verdict
+        visit.cluster.command_line.run_command("quorum w=1")
+        await visit.until(lambda: "With W=1, both sides accept writes" in visit.status.verdict)
+        assert "fail through n1" not in visit.status.verdict
+        visit.send("button", "dashboard")
+        await visit.until(lambda: visit.status.picture == "terminal")
+        terminal = visit.cluster.frame(visit.cluster.displayed_scene(), *SIZES[0])
+        assert "With W=1, both sides accept writes" in terminal.lines()[1]
+
+
+async def test_every_schedule_of_the_comparison_has_a_button() -> None:
+    async with visiting(f"{QUIET}&tab=compare") as visit:
+        for name in SCHEDULES:
+            await visit.press(f"schedule {name}")
+            await visit.until(lambda: visit.cluster.compare.state.chosen == name)  # noqa: B023

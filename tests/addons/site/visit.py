@@ -34,13 +34,17 @@ _simulated_comparison = cache(build.pack_comparison)
 class Visit:
     """The page's side of the connection."""
 
-    def __init__(self, fragment: str) -> None:
+    def __init__(self, fragment: str, places: str = "") -> None:
+        self.places = places
+        """The tab's session storage."""
         self.status, self.history = PageStatus(), [fragment]
         self.statuses: list[PageStatus] = []
         self.diagram = ""
         self.diagrams: list[str] = []
         self.shared = ""
-        settings = browser.PageSettings(fragment, "", SIZES[1], progress="", motion=False)
+        settings = browser.PageSettings(
+            fragment, "", SIZES[1], progress="", motion=False, places=places
+        )
         self.site = browser.Site(msgspec.json.encode(settings).decode(), self._receive)
         self.task = asyncio.create_task(self.site.run())
 
@@ -57,6 +61,8 @@ class Visit:
         elif message["type"] == "diagram":
             self.diagram = message["text"]
             self.diagrams.append(self.diagram)
+        elif message["type"] == "places":
+            self.places = message["text"]
         elif message["type"] == "share":
             self.shared = message["text"]
         elif message["type"] == "location":
@@ -80,6 +86,12 @@ class Visit:
     async def press(self, name: str) -> None:
         await self.until(lambda: self.offers(name))
         self.send("button", name)
+
+    async def share(self) -> str:
+        self.shared = ""
+        self.send("button", "share")
+        await self.until(lambda: self.shared)
+        return self.shared
 
     def stored_values(self, key: str) -> dict[str, str]:
         """Return the values that each running node of the simulator really stores."""
@@ -120,8 +132,8 @@ def outside_a_browser(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @asynccontextmanager
-async def visiting(fragment: str = "") -> AsyncGenerator[Visit]:
-    visit = Visit(fragment)
+async def visiting(fragment: str = "", places: str = "") -> AsyncGenerator[Visit]:
+    visit = Visit(fragment, places)
     try:
         await visit.until(lambda: visit.status.live)
         yield visit

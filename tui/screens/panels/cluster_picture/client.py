@@ -8,6 +8,7 @@ from cluster.values.key_names import escape_key
 from tui.draw.cluster_diagram import ClientBox
 from tui.explain.followed import followed_copies
 from tui.scene import Scene
+from tui.status.details.key_copies import KeyCopies
 from tui.status.details.key_writes import KeyWrite
 from tui.status.state.liveness import has_exited
 from tui.status.stories.message_wording import WriteOutcome
@@ -44,17 +45,30 @@ def client_box(scene: Scene) -> ClientBox | None:
     is_earlier = any(operation.at < at <= scene.now for at in changes)
     is_earlier &= operation.outcome != "pending"
     client = ClientBox(operation.node, _request_text(operation), result, role, is_earlier)
-    if operation.missed is None:
+    if operation.missed is None and not _has_missed_saved_write(operation, followed_copies(scene)):
         return client
-    if operation.missed.fate == "stored":
-        return with_stale_result(client, operation.values)
+    if operation.missed is None or operation.missed.fate == "stored":
+        values = ", ".join(operation.values) or "not found"
+        return client._replace(result=f"stale: {values}", role="bad")
     return client._replace(
         result=f"{operation.missed.wording.word}: {operation.missed.value}", role="bad"
     )
 
 
-def with_stale_result(client: ClientBox, values: tuple[str, ...]) -> ClientBox:
-    return client._replace(result=f"stale: {', '.join(values) or 'not found'}", role="bad")
+def _has_missed_saved_write(read: KeyOperation, copies: KeyCopies) -> bool:
+    """Return whether a read returned an older value than one that any client had saved before it."""
+    if read.kind != "get" or read.outcome != "ok":
+        return False
+    newest = {value for copy in copies.nodes.values() if copy.is_newest for value in copy.values}
+    saved = (
+        write.value
+        for write in copies.writes
+        if write.outcome == "saved"
+        and write.result
+        and write.began + write.result.took_us < read.at
+    )
+    is_known = {write.value for write in copies.writes}.issuperset(read.values)
+    return is_known and any(value in newest and value not in read.values for value in saved)
 
 
 def _request_text(operation: KeyOperation) -> str:
