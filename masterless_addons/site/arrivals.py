@@ -15,13 +15,15 @@ from tui.status.details.key_copies import NO_COPIES, KeyCopies
 
 TRAVEL_S: Final = 1.3
 """Real time for which the earlier values stay. `page/diagram.css` moves the dots within this time."""
+_DELIVERIES: Final = {"hint": ("hint", "warn"), "anti-entropy": ("repair", "good")}
+"""The label and the colour role of each message that no request causes."""
 
 
-def with_delivered_hints(
+def with_deliveries(
     diagram: ClusterDiagram, before: KeyCopies, copies: KeyCopies
 ) -> ClusterDiagram:
-    """Add an arrow for each hint that has brought a node a new value since the copies `before`."""
-    return _with_arrows(diagram, _hint_arrows(before, copies))
+    """Add an arrow for each hint or repair that has brought a node a value since the copies `before`."""
+    return _with_arrows(diagram, _delivery_arrows(before, copies))
 
 
 def _receivers(before: KeyCopies, copies: KeyCopies) -> set[NodeId]:
@@ -35,12 +37,12 @@ def _receivers(before: KeyCopies, copies: KeyCopies) -> set[NodeId]:
     }
 
 
-def _hint_arrows(before: KeyCopies, copies: KeyCopies) -> tuple[Arrow, ...]:
+def _delivery_arrows(before: KeyCopies, copies: KeyCopies) -> tuple[Arrow, ...]:
     return tuple(
-        Arrow(each.sender, name, "hint", "warn")
+        Arrow(each.sender, name, *_DELIVERIES[each.kind])
         for name in sorted(_receivers(before, copies))
         for each in copies.nodes[name].arrivals
-        if each.kind == "hint" and each not in before.nodes[name].arrivals
+        if each.kind in _DELIVERIES and each not in before.nodes[name].arrivals
     )
 
 
@@ -62,7 +64,7 @@ class ArrivalDelay:
         """The nodes whose new values are delayed, and the arrows that lead to them."""
         self._due_s = 0.0
         self._deliveries: tuple[Arrow, ...] = ()
-        """The arrows of the delivered hints. No trace has them, because no request causes them."""
+        """The arrows of the hints and repairs. No trace has them, because no request causes them."""
 
     def receivers(self, copies: KeyCopies) -> set[NodeId]:
         """Return the nodes that store a value which the picture doesn't show yet."""
@@ -87,7 +89,7 @@ class ArrivalDelay:
         self, diagram: ClusterDiagram, copies: KeyCopies, receivers: set[NodeId]
     ) -> None:
         if receivers:
-            self._deliveries = _hint_arrows(self._shown_copies, copies)
+            self._deliveries = _delivery_arrows(self._shown_copies, copies)
         elif diagram.client != self._shown.client or not any(
             copy.caught_up for copy in copies.nodes.values()
         ):

@@ -62,7 +62,8 @@ def _in_row(client: ClientBox, layout: NodeLayout, canvas: Canvas) -> Iterator[M
     """Yield the request and the card, which spans the picture's width below the cluster."""
     node, (half, top) = layout.centres[client.node], canvas.edge
     if not client.is_earlier:
-        side = half - 3 if node.x > 0 else 3 - half
+        # The top node begins a side of a split, which continues to the right.
+        side = half - 3 if node.x > -1 else 3 - half
         start, bend = Point(side, top + 2), Point(side, node.y)
         end = card_edge(node, bend, layout.scale)
         yield _request(client, f"M{start}L{bend}L{end}", end, bend)

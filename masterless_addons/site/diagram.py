@@ -117,7 +117,7 @@ def _stored_value(stored: StoredValue, caption: str) -> Iterator[Markup]:
         yield element(
             "g",
             rectangle(at, width - 2, 20, corner=6),
-            centred_text(value, at, size=16, width=width - 2),
+            centred_text(value, at, size=16, width=width - 4),
             class_=f"value {style}",
             data_id=f"{index} {value}",
         )

@@ -22,7 +22,7 @@ from cluster.config import MS, SECOND, TimeUs
 from cluster.experiments.compare.cart_story import CartStory
 from cluster.sim.interactive.link_tours import Leg, Tour
 from cluster.sim.interactive.session import WatchSession
-from masterless_addons.site.arrivals import ArrivalDelay, with_delivered_hints
+from masterless_addons.site.arrivals import ArrivalDelay, with_deliveries
 from masterless_addons.site.content import (
     ButtonGroup,
     Card,
@@ -327,7 +327,7 @@ class ExperimentPlayer:
         )
 
     def _cluster_since(self, before: KeyCopies, scene: Scene) -> ClusterDiagram:
-        return with_delivered_hints(cluster_picture(scene), before, followed_copies(scene))
+        return with_deliveries(cluster_picture(scene), before, followed_copies(scene))
 
     def _next_place(self) -> StepPlace:
         *earlier, leg = self._tour.legs
