@@ -124,4 +124,4 @@ def _stored_value(stored: StoredValue, caption: str) -> Iterator[Markup]:
     note = first_fitting(stored.notes, _NOTE_COLUMNS) or "".join(stored.notes[-1:])
     if note != caption:
         style = f"note {stored.note_role}"
-        yield centred_text(note, Point(0, 21), size=11.5, width=CARD_WIDTH + 16, style=style)
+        yield centred_text(note, Point(0, 21), size=11.5, width=CARD_WIDTH + 22, style=style)

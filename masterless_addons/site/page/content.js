@@ -1,6 +1,6 @@
 // Displays a PageStatus of masterless_addons/site/content.py. Elements are updated in place, so that the focus, a
 // touch in progress and a screen reader's position survive each update.
-/* exported showContent, isVisible, expectSelection, revealMoreActions */
+/* exported showContent, isVisible, expectSelection, revealCard, revealMoreActions */
 "use strict";
 
 const PLACES = ["views", "choices", "actions", "more", "dock"];
@@ -90,6 +90,11 @@ function showVerdict({ verdict, tone }) {
   region.textContent = verdict;
 }
 
+// Shows as much of the card as fits below the picture, from its first line.
+function revealCard() {
+  for (const target of [element("card"), element("text").firstChild]) target?.scrollIntoView({ block: "nearest" });
+}
+
 // Scrolls to a new card, to a new selection or to the actions of a newly selected node.
 function revealChanges(before, after) {
   const chosen = ({ groups }, isWanted) => groups.filter(isWanted).flatMap((group) => group.buttons).find((button) => button.chosen)?.id;
@@ -105,7 +110,7 @@ function revealChanges(before, after) {
     scrollTo(0, 0);
     element("panel").scrollTo(0, 0);
     element("controls").scrollTo(0, 0);
-    if (after.card.caption) reveal(element("card"));
+    if (after.card.caption) revealCard();
     if (after.is_challenge) reveal(element("actions"));
   } else if (isSelecting && hasChanged((group) => group.id === "nodes")) {
     const actions = document.querySelector("[data-group=needed], [data-group=node]");

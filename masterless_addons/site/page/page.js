@@ -1,6 +1,6 @@
 // The page around the dashboard. Python runs in worker.js, and masterless_addons/site/bridge.py describes the
 // messages. Text from Python or from the URL is only ever assigned as text.
-/* global element, isVisible, terminal, openTerminal, focusKeys, showRegions, showContent, showDiagram, expectSelection, revealMoreActions */
+/* global element, isVisible, terminal, openTerminal, focusKeys, showRegions, showContent, showDiagram, expectSelection, revealCard, revealMoreActions */
 "use strict";
 
 const WORKER = new URL("worker.js", document.currentScript.src);
@@ -127,6 +127,8 @@ function press({ target, detail }) {
 
 function reportPictureSize([{ contentRect: { width, height } }]) {
   if (width && height) send({ type: "picture", size: [Math.floor(width), Math.floor(height)] });
+  const { mode, challenge } = document.body.dataset;
+  if (mode === "tutorial" && challenge === "false") revealCard(); // A taller picture can cover the card.
 }
 
 async function start() {

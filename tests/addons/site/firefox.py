@@ -28,6 +28,7 @@ _POLL_S: Final = 0.2
 class FirefoxPage:
     def __init__(self, socket: ClientWebSocketResponse) -> None:
         self._socket, self._context = socket, ""
+        self.errors: list[str] = []
 
     async def _send(self, method: str, **params: object) -> Any:
         await self._socket.send_json({"id": 1, "method": method, "params": params})
@@ -52,8 +53,8 @@ class FirefoxPage:
         assert reply["type"] == "success", reply
         return json.loads(reply["result"]["value"])
 
-    async def until(self, expression: str) -> None:
-        async with asyncio.timeout(PATIENCE_S):
+    async def until(self, expression: str, within: float = PATIENCE_S) -> None:
+        async with asyncio.timeout(within):
             while not await self.evaluate(expression):  # noqa: ASYNC110
                 await asyncio.sleep(_POLL_S)
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from masterless_addons.site.vendor import PinnedPackage, fetch_package
 from tests.addons.site.hosting import PATIENCE_S, TEXT, wait_for
-from tests.chromium import Page
+from tests.chromium import ChromiumError, Page
 
 PHONE: Final = (390, 664)
 SIDEWAYS: Final = (750, 342)
@@ -22,6 +22,7 @@ IS_UNCOVERED: Final = """((selector) => {
     return rows.every((y) => target.contains(document.elementFromPoint(box.x + box.width / 2, y)));
 })"""
 """A function that returns whether an element is on the screen, with nothing in front of it."""
+_REDRAWN_WITHIN_S: Final = 10.0
 _DOUBLE_TAP_S: Final = 0.5
 _REACH: Final = """((button) => {
     if (!button) return null;
@@ -49,6 +50,14 @@ _TOO_SMALL: Final = """[...document.querySelectorAll('body *:not(#stage *)')].fi
     const isCramped = Math.min(width, height) < 44 || each.scrollWidth > width + 1;
     return parseFloat(getComputedStyle(each).fontSize) < 16 || (each.matches('a, button, summary') && isCramped);
 }).map((each) => each.outerHTML)"""
+_SMALL_PICTURE_TEXTS: Final = """[
+    ...[...document.querySelectorAll('#diagram text')].map((text) => [text, text.getScreenCTM()?.a]),
+    [document.querySelector('.xterm-rows'), 1],
+].filter(([text, scale]) => {
+    const isShown = text.textContent && text.checkVisibility({visibilityProperty: true});
+    return isShown && parseFloat(getComputedStyle(text).fontSize) * scale < 10.99;
+}).map(([text]) => text.textContent)"""
+"""The texts of the picture that are rendered smaller than 11 CSS pixels."""
 
 
 def enabled_button(name: str, label: str = "") -> str:
@@ -89,6 +98,14 @@ async def tap_and_read(page: Page, name: str) -> None:
 async def assert_fits_a_phone(page: Page) -> None:
     assert await page.evaluate(_TOO_SMALL) == []
     assert await page.evaluate("document.documentElement.scrollWidth <= screen.width")
+
+
+async def assert_picture_is_legible(page: Page) -> None:
+    """Wait briefly, because a picture is drawn again after its box has changed."""
+    try:
+        await page.until(f"!{_SMALL_PICTURE_TEXTS}.length", _REDRAWN_WITHIN_S)
+    except ChromiumError:
+        assert await page.evaluate(_SMALL_PICTURE_TEXTS) == [], await page.evaluate(TEXT)
 
 
 async def assert_accessible(page: Page) -> None:

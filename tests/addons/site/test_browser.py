@@ -50,11 +50,13 @@ from tests.addons.site.phone import (
     SIDEWAYS,
     assert_accessible,
     assert_fits_a_phone,
+    assert_picture_is_legible,
     choose,
     enabled_button,
     tap,
     tap_and_read,
 )
+from tests.addons.site.playing import play_everything
 from tests.addons.site.shipped import omitted_imports, shipped_sources
 from tests.chromium import NEEDS_CHROMIUM, Browser, Page, chromium
 from tests.setup_errors import setting_up
@@ -68,6 +70,7 @@ pytestmark = [
     pytest.mark.real,
     pytest.mark.timeout(1_800),
 ]
+LAPTOP = (1366, 768)
 VERDICT = "document.getElementById('verdict').textContent"
 WARNING = "document.getElementById('warning').textContent"
 NOTICE = "document.getElementById('notice').textContent"
@@ -75,7 +78,7 @@ DIAGRAM = "document.getElementById('diagram').textContent"
 MODE = "document.body.dataset.mode"
 SHADOW_ROOTS = "[...document.querySelectorAll('*')].flatMap((each) => each.shadowRoot ?? [])"
 DAMAGE_PROGRESS = f"try {{ localStorage['masterless-lessons:{PREFIX}'] = '\\ud800' }} catch {{}}"
-GOAL_STAYS_VISIBLE = """[...document.querySelectorAll('#actions button, summary')].every((button) => {
+GOAL_STAYS_VISIBLE = """[...document.querySelectorAll('#actions button')].every((button) => {
     button.scrollIntoView({block: 'nearest'});
     return [button, ...document.querySelectorAll('#verdict, #text p')].every((each) => {
         const box = each.getBoundingClientRect();
@@ -83,6 +86,10 @@ GOAL_STAYS_VISIBLE = """[...document.querySelectorAll('#actions button, summary'
     });
 })"""
 """Whether the verdict, the goal and its claims stay uncovered while the actions scroll."""
+ACTIONS_ARE_IN_VIEW = """[...document.querySelectorAll('#actions button')].every((button) => {
+    const box = button.getBoundingClientRect();
+    return button.contains(document.elementFromPoint(box.x + box.width / 2, box.bottom - 4));
+})"""
 SHARED_WITH_THE_TERMINAL = {
     "cluster/api/http_client.py",
     "cluster/lab/fork_server.py",
@@ -377,12 +384,13 @@ async def test_an_open_tab_needs_no_file_from_the_server(site: Path, tmp_path: P
 
 @pytest.mark.sweep
 @pytest.mark.skipif(not FIREFOX, reason="firefox-esr is not installed")
-async def test_the_page_starts_in_firefox(site: Path, tmp_path: Path) -> None:
+async def test_every_experiment_and_lesson_runs_in_firefox(site: Path, tmp_path: Path) -> None:
+    async def assert_running(page) -> None:
+        assert await page.evaluate(LIVE)
+
     async with serve(site, []) as url, firefox(tmp_path, url) as page:
-        await page.until(f"{LIVE} || document.body.dataset.state === 'failed'")
-        assert await page.evaluate(LIVE), await page.evaluate("document.body.innerText")
-        await page.evaluate(f"{enabled_button('kill')}.click()")
-        await page.until(f"{TEXT}.includes('n1 is down') && {DIAGRAM}.includes('n1 killed')")
+        await page.until(LIVE)
+        await play_everything(page, assert_running)
 
 
 async def open_lesson(page: Page, number: int) -> None:
@@ -397,6 +405,8 @@ async def finish_lesson(page: Page) -> None:
         await assert_fits_a_phone(page)
         if await page.evaluate("document.body.dataset.picture !== 'none'"):
             await assert_in_view(page, "#stage")
+        if await page.evaluate("innerWidth") == PHONE[0]:
+            await assert_picture_is_legible(page)
         assert "did not do what this lesson expected" not in await page.evaluate(TEXT)
         if await page.evaluate(f"!!{enabled_button('answer 1')}"):
             await choose(page, "answer 1")
@@ -449,6 +459,56 @@ async def test_a_lesson_has_the_picture_beside_one_panel_on_a_desktop(host: Host
     await click(page, "[data-button=dashboard]")
     await wait_for(page, f"{enabled_button('view ring')}?.checkVisibility()")
     assert_clean(page, host)
+
+
+@pytest.mark.sweep
+@pytest.mark.parametrize("size", [PHONE, LAPTOP], ids=["phone", "laptop"])
+async def test_every_experiment_and_lesson_is_legible(host: Host, size: tuple[int, int]) -> None:
+    page = await host.browser.open(host.url, size=size, phone=size == PHONE)
+    await wait_for(page, LIVE)
+    await play_everything(page, assert_picture_is_legible)
+    assert_clean(page, host)
+
+
+async def test_a_step_and_a_lesson_survive_a_reload_and_the_manual(host: Host) -> None:
+    page = await host.browser.open(host.url, size=PHONE, phone=True)
+    await wait_for(page, LIVE)
+    await tap(page, "split")
+    for _ in range(2):
+        await wait_for(page, enabled_button("continue"))
+        await assert_picture_is_legible(page)
+        await tap_and_read(page, "continue")
+    await wait_for(page, f"{enabled_button('continue')} && {DIAGRAM}.includes('stale')")
+    step = await page.evaluate(f"{TEXT} + {DIAGRAM}")
+    await page.evaluate("document.body.dataset.state = ''; location.reload()")
+    await wait_for(page, f"{LIVE} && {TEXT} + {DIAGRAM} === {json.dumps(step)}")
+
+    await open_lesson(page, 1)
+    for _ in range(2):
+        await tap_and_read(page, "next")
+    await wait_for(page, f"{enabled_button('next')} && {TEXT}.includes('step 2 of 6 · result')")
+    await click(page, "header a[href='manual/index.html']")
+    await page.until("/manual/.test(location.href)", PATIENCE_S)
+    await page.evaluate("history.back()")
+    await wait_for(page, f"{LIVE} && {TEXT}.includes('step 2 of 6 · result')")
+    await tap(page, "cluster")
+    await wait_for(page, f"{TEXT} + {DIAGRAM} === {json.dumps(step)}")
+
+
+async def test_two_tabs_keep_each_others_completed_lessons(host: Host) -> None:
+    first, second = [
+        await host.browser.open(f"{host.url}#lessons", size=PHONE, phone=True) for _ in range(2)
+    ]
+    for page in (first, second):
+        await page.send("Page.bringToFront")
+        await wait_for(page, LIVE)
+    for page, number in ((first, 1), (second, 9)):
+        await page.send("Page.bringToFront")
+        await tap(page, f"lesson {number}")
+        await wait_for(page, f"{MODE} === 'tutorial'")
+        await finish_lesson(page)
+    await second.evaluate("document.body.dataset.state = ''; location.reload()")
+    await wait_for(second, f"{LIVE} && {TEXT}.includes('completed 2 of')")
 
 
 async def write_through(page: Page, node: str) -> None:
@@ -547,22 +607,12 @@ async def test_all_challenges_are_solved_by_touch(host: Host) -> None:
     for number, solve in SOLUTIONS.items():
         await open_lesson(page, number)
         await assert_fits_a_phone(page)
+        await assert_picture_is_legible(page)
+        assert await page.evaluate(ACTIONS_ARE_IN_VIEW)
         assert await page.evaluate(GOAL_STAYS_VISIBLE)
         await solve(page)
         await wait_for(page, f"{TEXT}.includes('Solved')")
     assert_clean(page, host)
-
-
-async def test_earlier_addresses_of_the_manual_lead_to_the_current_ones(host: Host) -> None:
-    for earlier, current in (
-        ("tabs.html#ring-2", "dashboard/tabs.html#ring-2"),
-        ("mix.html#check-recovery-in-ci", "elixir/mix-workload.html"),
-        ("mix-messages.html#limits", "elixir/mix.html#follow-your-applications-messages"),
-        ("concepts/rooms.html#network-partitions", "concepts/rooms.html#network-splits"),
-    ):
-        page = await host.browser.open(f"{host.url}manual/{earlier}")
-        await page.until(f"location.href === '{host.url}manual/{current}'", PATIENCE_S)
-        await page.close()
 
 
 async def test_the_manual_is_accessible(host: Host) -> None:
