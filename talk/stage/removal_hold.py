@@ -47,7 +47,7 @@ class RemovalHold:
     """Holds the timers from a node's death until its return, or until `release`.
 
     A healthy cluster has no hold, because the dashboard's pictures don't expire during one.
-    `announce` receives a notice whenever the hold applies to a further node.
+    `announce` receives a notice whenever a hold begins.
     """
 
     def __init__(self, talk: RunningTalk, announce: Callable[[Notice], None]) -> None:
@@ -83,6 +83,7 @@ class RemovalHold:
         earlier, self._held = self._held, dead - self._released
         if self._held - earlier:
             self._sent_at = 0
+        if self._held and not earlier:
             self._announce(HOLDING)
 
     def release(self) -> Notice:

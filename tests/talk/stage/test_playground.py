@@ -40,6 +40,18 @@ def ring_of(stage: Stage) -> set[str]:
     return set(stage.talk.view.nodes["n1"].ring.members)
 
 
+async def test_command_that_is_typed_during_a_reset_reaches_the_new_dashboard(monkeypatch) -> None:
+    async with open_deck(DECK) as stage:
+        await stage.press("D")
+        with monkeypatch.context() as starting:
+            starting.setattr(stage.app, "_update_dashboard", lambda: None)
+            await stage.press(":", *"reset 5", "enter", ":", *"kill n3", "enter")
+            assert stage.app.dashboard is None
+        await pass_seconds(stage, 4)
+        assert stage.app.dashboard is not None
+        assert set(stage.running) == {"n1", "n2", "n4", "n5"}
+
+
 async def test_reset_reopens_the_dashboard_on_the_chosen_cluster_with_the_same_theme() -> None:
     async with open_deck(DECK) as stage:
         await stage.press("D")
