@@ -31,7 +31,7 @@ FINISHED_MAX: Final = 256
 """Number of finished operations that are kept to recognize stale reads."""
 QUORUM_MAX: Final = 999
 """Largest quorum that is sent. A node rejects any quorum above its number of replicas."""
-READ_ONLY: Final = "This view is read-only. Only the demo and the simulator accept writes."
+READ_ONLY: Final = "Keys are read-only here. Only Python demos and simulations accept writes."
 
 
 def choose_coordinator(

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from cluster.values.fault_actions import FaultAction
 from cluster.values.faults import ORDERS
+from cluster.values.members import NodeId
 from tui.dashboard.actions import FaultQueue
 from tui.dashboard.command_line import CommandLine
 from tui.dashboard.compare_player import CompareController
@@ -89,6 +90,8 @@ class Shortcuts:
             selected = None
         if action == "start":
             selected = self.faults.next_node_to_start(self.feed.view, selected) or selected
+        elif selected is None and action == "pause" and (paused := self._paused_node()):
+            selected = paused
         elif (
             selected is None
             and action in ("kill", "pause", "isolate")
@@ -104,6 +107,10 @@ class Shortcuts:
         if fault.takes == "node" and selected is not None:
             fault = FaultAction(order, (selected,))
         self.faults.submit_fault(fault, self.feed.view)
+
+    def _paused_node(self) -> NodeId | None:
+        nodes = self.feed.view.nodes.items()
+        return next((name for name, node in nodes if node.process == "paused"), None)
 
     def _try_select_fault_target(self, action: Action) -> bool:
         """Select a node for a fault shortcut that was pressed with no node selected. The user is

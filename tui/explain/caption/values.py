@@ -153,7 +153,10 @@ def waiting_write(moment: Moment) -> Caption | None:
     write = moment.latest_write
     if write is None or write.outcome != "pending" or write.value or moment.draws_other_key:
         return None
-    if not _NOTICEABLE_US < moment.assessment.now - write.began < _ABANDONED_US:
+    now = moment.assessment.now
+    if not _NOTICEABLE_US < now - write.began < _ABANDONED_US or are_stopped(
+        moment.view, [write.node], now
+    ):
         return None
     first = f"A new write waits at {write.node}, so its outcome is open."
     text = caption("outcome", "warn", (first, "The cards still show the earlier values."))
