@@ -43,7 +43,7 @@ def _describe_isolation(name: NodeId) -> str:
 
 
 class LinkFaultInjector:
-    """Cuts and heals network links in a running cluster, for `inspect --faults`. `view` returns the
+    """Cuts and heals network links in a running cluster, for `inspect --allow-faults`. `view` returns the
     current view of the cluster.
     """
 

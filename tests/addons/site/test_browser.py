@@ -487,7 +487,7 @@ async def test_a_step_and_a_lesson_survive_a_reload_and_the_manual(host: Host) -
     for _ in range(2):
         await tap_and_read(page, "next")
     await wait_for(page, f"{enabled_button('next')} && {TEXT}.includes('step 2 of 6 · result')")
-    await click(page, "header a[href='manual/index.html']")
+    await page.evaluate("document.querySelector('header a:last-child').click()")
     await page.until("/manual/.test(location.href)", PATIENCE_S)
     await page.evaluate("history.back()")
     await wait_for(page, f"{LIVE} && {TEXT}.includes('step 2 of 6 · result')")
