@@ -183,6 +183,7 @@ class TutorialApp(MasterlessApp):
         title = "sim" if self.session.backend.simulated else "lesson"
         self.options = replace(self.options, title=title)
         self.state.selection, self.keys.followed_key, self._position = Selection(), "", ()
+        self.keys.write_count = 0
 
     def _focus_dashboard_on_step(self) -> None:
         """Update the dashboard to match the current lesson page.
