@@ -532,7 +532,8 @@ def describe_service_change(payload: ServiceObserved, _: Fact, before: ViewDraft
             return Phrase(describe_finding(finding), "bad" if finding.alarm else "plain")
     now = {(t.code, t.nodes) for t in payload.findings}
     affected = {name for t in payload.findings if t.alarm for name in t.nodes}
-    # A problem isn't resolved if the same nodes now have another one.
+    affected.update(name for name, node in before.nodes.items() if node.process == "paused")
+    # A problem isn't resolved if the same nodes now have another one, or are still paused.
     resolved = [
         t for t in before.adapter_findings
         if (t.code, t.nodes) not in now and affected.isdisjoint(t.nodes)
