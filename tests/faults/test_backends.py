@@ -189,11 +189,11 @@ async def is_rejected(backend: Backend, step: Step) -> bool:
     return False
 
 
-async def run_scenarios(backend: Backend) -> None:
+async def run_scenarios(backend: Backend, omitted: tuple[str, ...] = ()) -> None:
     node_count, tested = NODES, set[str]()
     expected = expected_effects(Step(""), node_count)
     for title, steps in SCENARIOS.items():
-        if not orders_of(steps) <= backend.supported:
+        if not orders_of(steps) <= backend.supported or title in omitted:
             continue
         tested |= orders_of(steps)
         for step in steps:
@@ -212,7 +212,8 @@ async def test_simulator() -> None:
 
 
 async def test_public_simulation() -> None:
-    await run_scenarios(PublicSimulation())
+    # A program may split off a node that has exited, to start it behind the split.
+    await run_scenarios(PublicSimulation(), omitted=("a side without a running node",))
 
 
 @pytest.mark.slow

@@ -60,7 +60,7 @@ SPELLINGS = {
     FaultAction("slow", ("n1",)): ["slow n1 nothing", "slow n1,0"],
 }  # fmt: skip
 INVALID = (
-    "explode n1", "kill", "kill n1 n2", "kill n1,n2", "cut n1", "cut n1 n1", "cut n1 n2 n3",
+    "explode n1", "kill", "kill n1 n2", "cut n1", "cut n1 n1", "cut n1 n2 n3",
     "cut > n1 n2", "cut n1 > >", "split", "split n1 |", "split n1 | n2", "split n1 | n1,n2,n3,n4,n5",
     "split n1 | n2 | n3,n4,n5", "lose", "lose 91%", "lose 91", "lose -1", "lose half", "lose ٢٠",
     "slow n1", "slow n1 2", "slow n1 61s", "slow n1,60001", "slow ,5", "slow 2s",
@@ -111,6 +111,12 @@ def test_invalid_fault_is_rejected_everywhere(text: str) -> None:
     for read, error in READERS.items():
         with pytest.raises(error):
             read(text)
+
+
+def test_only_the_prompt_kills_a_list_of_nodes() -> None:
+    for read in (from_inject, from_cue, from_link):
+        with pytest.raises(READERS[read]):
+            read("kill n1,n2")
 
 
 def test_reference_lists_every_verb_with_equivalent_spellings() -> None:
