@@ -19,9 +19,9 @@ from cluster.inputs import Input, Request, RequestId
 from cluster.messages import Packet
 from cluster.node import Node
 from cluster.sim import simulator
+from cluster.sim.hosts import Host
 from cluster.sim.network import LinkConditions
 from cluster.sim.simulator import START as START
-from cluster.sim.simulator import Host
 from cluster.store.ring import partition_of
 from cluster.values.members import MemberState, NodeId
 

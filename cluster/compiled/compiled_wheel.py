@@ -35,6 +35,7 @@ CORE = (
     "cluster/membership/*.py",
     "cluster/rooms/registry.py",
     "cluster/sim/disk.py",
+    "cluster/sim/hosts.py",
     "cluster/sim/network.py",
     "cluster/sim/simulator.py",
     "cluster/store/*.py",

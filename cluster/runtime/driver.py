@@ -79,6 +79,7 @@ from cluster.runtime.feeds import (
     TopicListener,
     TopicListeners,
 )
+from cluster.runtime.logger import LOG
 from cluster.runtime.network.clients import ClientConnection, ResponseReceiver
 from cluster.runtime.network.datagrams import UdpTransport
 from cluster.runtime.network.faults import Direction, TransportFault, TransportFaults
@@ -86,7 +87,6 @@ from cluster.runtime.network.links import LossReason, PeerLinks
 from cluster.runtime.network.reachability import ReachabilityDetector
 from cluster.runtime.network.receivers import MessageWithCode
 from cluster.runtime.network.stream import FramedStream, FrameReader
-from cluster.runtime.node_log import LOG
 from cluster.runtime.storage.store import Store
 from cluster.runtime.timers import Timers
 from cluster.values.faults import ActiveFaultDescriptions, FaultKind

@@ -31,6 +31,7 @@ from cluster.facts import (
     SuspicionRefuted,
 )
 from cluster.output_files import LOG_FILE, check_replaceable
+from cluster.runtime.logger import LOG
 from cluster.runtime.private_files import open_private, tighten_file, tighten_open_file
 from cluster.runtime.standard_error import STANDARD_ERROR, names_standard_error
 from cluster.values.members import MemberState
@@ -38,8 +39,6 @@ from cluster.values.members import MemberState
 if TYPE_CHECKING:
     from cluster.node import Node
     from cluster.runtime.driver import Driver
-
-LOG: Final = logging.getLogger("masterless")
 STANDARD_OUTPUT: Final = 1
 FILE_BYTES_MAX: Final = 10_000_000
 QUEUED_LINES_MAX: Final = 1_000

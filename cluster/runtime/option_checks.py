@@ -169,8 +169,8 @@ def _check_remote_addresses(options: NodeOptions) -> None:
 
 def warn_if_unauthenticated(options: NodeOptions) -> None:
     """Log a warning if the node listens on a non-loopback address without authentication."""
+    from cluster.runtime.logger import LOG
     from cluster.runtime.network.addresses import is_loopback, parse_address, resolve_address
-    from cluster.runtime.node_log import LOG
 
     def is_exposed(address: str) -> bool:
         endpoint = parse_address(resolve_address(address) or "")

@@ -8,17 +8,16 @@ refusing or closing connections.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from random import Random
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from msgspec import Struct
 
 from cluster.config import SECOND, TimeUs
 from cluster.inputs import LinkClosed, PacketReceived
+from cluster.sim.hosts import Host
 from cluster.values.members import Address, NodeId
-
-if TYPE_CHECKING:
-    from cluster.sim.simulator import Host, World
 
 RETRANSMIT_US: Final = 200_000
 """Delay for a lost TCP segment. This is Linux's minimum retransmission timeout."""
@@ -204,6 +203,20 @@ DIAL_US: Final = SECOND
 WAITING_MAX: Final = 4_096
 
 
+class PacketCarrier(Protocol):
+    """The part of a simulation through which stalled packets are scheduled and delivered."""
+
+    now: TimeUs
+
+    def at(self, due: TimeUs, action: Callable[[], object]) -> None: ...
+
+    def can_communicate(self, a: Host, b: Host) -> bool: ...
+
+    def deliver(self, host: Host, target: Host, packet: PacketReceived) -> None: ...
+
+    def notify_link_closed(self, host: Host, event: LinkClosed) -> None: ...
+
+
 class StalledTcpLinks:
     """A model of TCP connections whose packets are silently dropped, for example by a firewall.
 
@@ -212,7 +225,7 @@ class StalledTcpLinks:
     data is then lost, as is data that waits for a new connection while the cut lasts.
     """
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: PacketCarrier) -> None:
         self._world = world
         self._waiting: dict[Link, list[PacketReceived]] = {}
         self._closed: set[Link] = set()

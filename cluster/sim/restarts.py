@@ -27,9 +27,10 @@ from cluster.messages import GetRequest, Packet, PutRequest, WriteResponse
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.disk import Disk
 from cluster.sim.faults import TimedFault, node_names
+from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import InvariantBrokenError
 from cluster.sim.options import SimOptions
-from cluster.sim.simulator import Host, World
+from cluster.sim.simulator import World
 from cluster.store.ring import partition_of
 from cluster.values.faults import LastingFault
 

@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from cluster.inputs import PacketReceived
 from cluster.messages import Compound, ReplicaWrite
+from cluster.sim.hosts import Host
 from cluster.sim.interactive.session import InteractiveSim
-from cluster.sim.simulator import Host
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import Context

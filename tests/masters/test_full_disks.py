@@ -15,8 +15,9 @@ from cluster.config import MS, SECOND
 from cluster.inputs import Input, Persisted, ProcessMeasured
 from cluster.messages import CopyRequest, DeleteRequest, Packet, Precondition, VoteRequest
 from cluster.sim.disk import Disk
+from cluster.sim.hosts import Host
 from cluster.sim.interactive.key_listing import SimulatedKeyScan
-from cluster.sim.simulator import NO_SPACE, Host, World
+from cluster.sim.simulator import NO_SPACE, World
 from cluster.store.ring import partition_of
 from cluster.values.versions import has_value
 from masterless import Simulation

@@ -17,7 +17,8 @@ from cluster.config import DEMO, ArchitectureConfig, ArchitectureName
 from cluster.membership.moves import MOVE_CHECK_US
 from cluster.messages import PutRequest
 from cluster.sim.disk import Disk
-from cluster.sim.simulator import Host, World, copy_host_name
+from cluster.sim.hosts import Host
+from cluster.sim.simulator import World, copy_host_name
 from cluster.values.members import NodeId
 from tests.masters.small_cluster import Mastered
 from tests.masters.three_voters import THREE

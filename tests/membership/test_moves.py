@@ -10,8 +10,9 @@ from cluster.membership.moves import MOVE_CHECK_US, MovedMembers
 from cluster.messages import NOWHERE, PutRequest
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.disk import Disk
+from cluster.sim.hosts import Host
 from cluster.sim.options import options_from_seed
-from cluster.sim.simulator import Host, World
+from cluster.sim.simulator import World
 from cluster.values.members import Claim, NodeId
 from tests.sim.trials import run_trial
 

@@ -1,10 +1,8 @@
-"""Import cycles stay small, so that each module can be read and changed on its own."""
+"""No files import each other in a circle, so that each module can be read and changed on its own."""
 
 from grimp import build_graph
 
 from masterless import PACKAGES
-
-FILES_PER_CYCLE_MAX = 3
 
 
 def find_cycles(imports):
@@ -28,8 +26,8 @@ def test_cycles_are_found():
     assert find_cycles({"a": {"b"}, "b": {"c"}, "c": {"a", "d"}, "d": set()}) == [["a", "b", "c"]]
 
 
-def test_no_import_cycle_spans_more_than_three_files():
+def test_no_files_import_each_other_in_a_circle():
     """The graph includes imports inside functions and imports for type checking."""
     graph = build_graph(*PACKAGES, cache_dir=None)
     imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
-    assert [cycle for cycle in find_cycles(imports) if len(cycle) > FILES_PER_CYCLE_MAX] == []
+    assert find_cycles(imports) == []

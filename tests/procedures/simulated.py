@@ -26,7 +26,8 @@ from cluster.runtime.option_checks import build_config
 from cluster.runtime.options import add_arguments, options_from_args
 from cluster.sim import http_routes
 from cluster.sim.disk import Disk
-from cluster.sim.simulator import Host, World
+from cluster.sim.hosts import Host
+from cluster.sim.simulator import World
 from cluster.store.ring import partition_of
 from masterless import Client
 from tests.procedures.deployment import HOSTS, PATIENCE_S, Deployment, Setup

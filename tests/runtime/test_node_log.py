@@ -12,7 +12,8 @@ import pytest
 
 from cluster.facts import Fact, MemberChanged
 from cluster.runtime import node_log
-from cluster.runtime.node_log import LOG, BoundedLogFile
+from cluster.runtime.logger import LOG
+from cluster.runtime.node_log import BoundedLogFile
 from tests.membership.lone_node import claim
 from tests.runtime.soon import soon
 

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from cluster.effects import Effect
 from cluster.inputs import Input, PacketReceived
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from cluster.values.members import NOBODY, NodeId
 
 

@@ -18,9 +18,10 @@ from cluster.inputs import (
     Persisted,
     ProcessMeasured,
 )
+from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import InvariantBrokenError
 from cluster.sim.network import Link, LinkConditions
-from cluster.sim.simulator import Host, World
+from cluster.sim.simulator import World
 from cluster.values.members import NodeId
 from tests.search.disk import SmallDisk
 from tests.search.steps import Step, StepSplitter

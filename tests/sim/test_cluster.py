@@ -7,7 +7,8 @@ import pytest
 from cluster.config import DEMO, SECOND
 from cluster.messages import GetRequest, Packet, PutRequest
 from cluster.sim.cluster import NotReachedError, SimulatedCluster
-from cluster.sim.simulator import Host, World
+from cluster.sim.hosts import Host
+from cluster.sim.simulator import World
 
 
 def _cluster(world: World, size: int = 3) -> SimulatedCluster:

@@ -22,7 +22,7 @@ from cluster.effects import DeliverToListeners, ReportMissed, Response
 from cluster.inputs import Request, SetListenerCountCommand
 from cluster.runtime.feeds import TopicListener, TopicListeners
 from cluster.runtime.tasks import cancel_and_wait
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from cluster.values.members import NodeId
 from tests.streams.topic_world import cluster, publish
 from tests.world import World

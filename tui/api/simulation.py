@@ -25,7 +25,8 @@ from cluster.inputs import SnapshotQuery
 from cluster.rooms.json_room import JsonBehaviour, JsonRoom
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.sim.cluster import SimulatedCluster
-from cluster.sim.simulator import START, Host, World
+from cluster.sim.hosts import Host
+from cluster.sim.simulator import START, World
 from cluster.sim.stepping.gate import MessageGate, StepRefusedError
 from cluster.values.members import NodeId
 from cluster.values.steps import ANY, CLIENT, MESSAGE_KINDS, StepCommand

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
+from tui.cli.appearance_names import GLYPHS, THEMES
 from tui.cli.argument_types import (
     address,
     parse_node_address,
@@ -34,12 +35,6 @@ if TYPE_CHECKING:
 
 ARCHITECTURES: Final = ("single", "primary", "failover", "majority", "masterless")
 """Copy of `cluster.config.ArchitectureName`, which is too slow to import for `--help`."""
-THEMES: Final = ("dark", "light", "contrast", "mono")
-"""Names in `tui.draw.themes.PALETTES`, which is too slow to import for `--help`."""
-GLYPHS: Final = ("unicode", "braille", "block", "ascii")
-"""Names in `tui.draw.themes.GLYPHS`, which is too slow to import for `--help`."""
-MOTIONS: Final = ("full", "reduced")
-"""Names in `tui.draw.themes.MOTION`, which is too slow to import for `--help`."""
 APPEARANCE_OPTIONS: Final = ("--theme", "--glyphs", "--reduced-motion")
 DASHBOARD_OPTIONS: Final = ("--theme", "--reduced-motion")
 """The appearance options that plain text doesn't use."""

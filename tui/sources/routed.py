@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Callable, Collection
 from math import inf
 from time import monotonic
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -21,6 +21,7 @@ from cluster.values.evidence import Evidence
 from cluster.values.findings import BOOTING, OUT_OF_REACH, Finding
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.observed import SkippedCheck
+from tui.engines.adapter import EngineAdapter
 from tui.engines.base import PollingAdapter
 from tui.engines.errors import PollError
 from tui.engines.poll import EVERY_S, Poll, PolledNode, PolledState, reported_states
@@ -37,9 +38,6 @@ from tui.routes.kubernetes import KubernetesTunnel
 from tui.routes.pods import replace_url_hosts_with_pods
 from tui.routes.tunnel import Tunnel
 from tui.sources.pod_evidence import MemberPods, PodEvidence, pod_findings, pod_locations, pod_of
-
-if TYPE_CHECKING:
-    from tui.sources.polled import EngineAdapter
 
 SILENCE_S: Final = 1.25
 """Seconds without a reply from any node after which the route is checked."""

@@ -24,7 +24,7 @@ from cluster.experiments.pairs.model import (
 )
 from cluster.facts import Fact, PulseReported
 from cluster.inputs import PublishCommand, PublishPerSubscriberCommand, SetListenerCountCommand
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from cluster.values.members import NodeId
 
 # --- pair 6: one broadcast to 300 subscribers on five nodes ---------------------------------------

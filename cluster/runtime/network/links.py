@@ -33,6 +33,7 @@ from cluster.messages import (
     PushPull,
 )
 from cluster.runtime import clock
+from cluster.runtime.logger import LOG
 from cluster.runtime.network.addresses import parse_address
 from cluster.runtime.network.dialler import Dialler
 from cluster.runtime.network.faults import RETRANSMIT_US, TransportFaults
@@ -47,7 +48,6 @@ from cluster.runtime.network.receivers import (
 )
 from cluster.runtime.network.sent_bytes import SentByteCounters
 from cluster.runtime.network.stream import FramedStream, FrameReader
-from cluster.runtime.node_log import LOG
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.members import NOBODY, Address, NodeId
 from cluster.wire import (

@@ -22,7 +22,7 @@ from typing import Final
 
 import cluster
 from cluster.errors import ClassifiedError
-from cluster.runtime.node_log import LOG
+from cluster.runtime.logger import LOG
 from cluster.runtime.rooms.worker import FRAME_HEADER
 from cluster.values.room_jobs import RESULT_BYTES_MAX, escape_unprintable
 

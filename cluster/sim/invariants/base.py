@@ -23,7 +23,8 @@ from cluster.facts import (
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.sim.clients.keys import KeyClients, KeyOperation, KeyOperationLog
 from cluster.sim.faults import TimedFault
-from cluster.sim.simulator import Host, World
+from cluster.sim.hosts import Host
+from cluster.sim.simulator import World
 from cluster.values.members import NodeId
 from cluster.values.versions import Context, Versions
 

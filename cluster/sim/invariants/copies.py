@@ -11,8 +11,9 @@ from typing import Final
 from cluster.config import SECOND
 from cluster.effects import Halt
 from cluster.facts import Fact, ProcessObserved
+from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import Invariant, InvariantBrokenError
-from cluster.sim.simulator import EPOCH_US, Host
+from cluster.sim.simulator import EPOCH_US
 
 REJECTED_WITHIN_US: Final = 3 * SECOND
 """Time after its start in which a copy must exit."""

@@ -14,13 +14,13 @@ from cluster.facts import (
 )
 from cluster.messages import ReadResponse
 from cluster.sim.clients.keys import KeyClients, KeyOperation, live_values
+from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import (
     Invariant,
     InvariantBrokenError,
     InvariantContext,
     context_covers,
 )
-from cluster.sim.simulator import Host
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import Sibling, Versions

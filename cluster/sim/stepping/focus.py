@@ -9,8 +9,9 @@ from msgspec import Struct
 from cluster.masters.replication import write_stamp_of
 from cluster.messages import GetRequest, Ping, ReadResponse, WriteResponse
 from cluster.node import Node
+from cluster.sim.hosts import Host
 from cluster.sim.network import RESPONSE_TIMEOUT_US
-from cluster.sim.simulator import Host, World
+from cluster.sim.simulator import World
 from cluster.sim.stepping.contents import (
     display_values,
     format_state,

@@ -21,9 +21,9 @@ from cluster.messages import CopyPage, GetRequest, PutRequest, ReadResponse
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.disk import Disk
 from cluster.sim.faults import node_names
+from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import SIM
 from cluster.sim.options import SimOptions
-from cluster.sim.simulator import Host
 from cluster.values.versions import Versions
 from tests.procedures.simulated import run_with_json
 from tests.search.failover.clients import NumberedClients

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from cluster.effects import PutRecord
 from cluster.masters.replication import WriteStamp, write_stamp_of
 from cluster.messages import Accept, CopyPage
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from cluster.values.typed_records import type_and_value
 from cluster.values.versions import EMPTY, Sibling, Versions
 from tests.search.disk import SmallDisk

@@ -11,7 +11,7 @@ from cluster.masters.origins import _DISCARDED_KEY
 from cluster.masters.replication import WriteStamp, write_stamp_of
 from cluster.messages import Heartbeat, Origins
 from cluster.sim.disk import Disk
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from cluster.values.members import NodeId
 from cluster.values.typed_records import type_and_value
 from cluster.values.versions import EMPTY, Sibling, Versions

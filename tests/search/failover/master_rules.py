@@ -12,7 +12,7 @@ from cluster.masters.failover_terms import _TERM_KEY
 from cluster.masters.replication import WriteStamp, write_stamp_of
 from cluster.messages import Accept, Heartbeat, ReadResponse, WriteResponse
 from cluster.sim.disk import Disk
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from cluster.store.operations import ClientResponse, Operation
 from cluster.values.members import NodeId
 from cluster.values.typed_records import type_and_value

@@ -6,7 +6,7 @@ from collections import defaultdict
 
 from cluster.effects import DiskWrite, PutRecord
 from cluster.messages import DeleteRequest
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from tests.search.failover.clients import NumberedClients, writes_in
 from tests.search.history import History
 

@@ -13,7 +13,7 @@ from cluster.masters.election import _STATE_KEY, _DurableVoteState
 from cluster.masters.replication import NO_WRITE, WriteStamp, write_stamp_of
 from cluster.masters.version_receipts import with_original_version
 from cluster.sim.disk import Disk, position
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from cluster.undecodable import decode_or_none
 from cluster.values.versions import Versions, has_value
 from tests.search.key_history import ListCheck

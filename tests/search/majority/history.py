@@ -12,10 +12,10 @@ from cluster.effects import DiskWrite, HaltKind
 from cluster.messages import Heartbeat
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.faults import node_names
+from cluster.sim.hosts import Host
 from cluster.sim.invariants.durability import UniqueDotInvariant
 from cluster.sim.invariants.majority import MAJORITY_INVARIANTS
 from cluster.sim.options import SimOptions, options_from_seed
-from cluster.sim.simulator import Host
 from cluster.values.members import NodeId
 from tests.search.faults import Fault, Faults, Injection, Target
 from tests.search.key_history import KeyHistory, ListCheck

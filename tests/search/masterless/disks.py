@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 from cluster.effects import DiskWrite, DropAll, DropRecord, PutMeta, PutRecord
 from cluster.inputs import Persisted
 from cluster.sim.clients.keys import KeyOperation
+from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import context_covers
 from cluster.sim.invariants.durability import WriteSurvivalInvariant, _superseded_write_op_ids
-from cluster.sim.simulator import Host
 from cluster.values.receipts import Receipt
 from cluster.values.versions import EMPTY, Context, Versions, join_contexts, merge
 from tests.search.key_history import ListCheck

@@ -10,8 +10,8 @@ import msgspec
 from cluster.effects import DiskWrite, DropRecord, PutMeta, PutRecord
 from cluster.inputs import Booted, TimerFired
 from cluster.messages import ReapAnswer, ReapAsk, ReapCommit
+from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import context_covers
-from cluster.sim.simulator import Host
 from cluster.store.tombstones import REAPED_KEYS_BLOB, _ReapedKey
 from cluster.values.members import NodeId
 from cluster.values.versions import Context, Versions, has_value, join_contexts, same_versions

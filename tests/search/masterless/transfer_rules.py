@@ -21,8 +21,8 @@ from cluster.inputs import Booted, PersistRefused
 from cluster.messages import Fetch, FetchPage
 from cluster.node import Node
 from cluster.sim.disk import Disk
+from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import context_covers
-from cluster.sim.simulator import Host
 from cluster.values.members import ALIVE, NodeId
 from cluster.values.versions import Versions
 from tests.search.masterless.disks import has_left

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from cluster.effects import DeliverToListeners
 from cluster.inputs import Booted, SetListenerCountCommand
 from cluster.messages import Refusal, RoomResponse
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from cluster.values.rooms import room_topic
 from tests.search.rooms.clients import LedgerOperation
 from tests.search.rooms.ledger import entries_of

@@ -41,8 +41,9 @@ from cluster.facts import (
     SnapshotTaken,
     WindowClosed,
 )
+from cluster.sim.hosts import Host
 from cluster.sim.interactive.commands import SimCommand, SimResponse
-from cluster.sim.simulator import Host, World
+from cluster.sim.simulator import World
 from cluster.values.members import NodeId
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.polled_copies import PolledCopies

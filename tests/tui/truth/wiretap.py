@@ -15,9 +15,9 @@ from cluster.facts import MessageReceived, MessageSent
 from cluster.inputs import PacketReceived
 from cluster.messages import Compound, GetRequest, ReplicaValue
 from cluster.sim.faults import TimedFault
+from cluster.sim.hosts import Host
 from cluster.sim.interactive.commands import SimCommand
 from cluster.sim.interactive.session import InteractiveSim
-from cluster.sim.simulator import Host
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import Versions

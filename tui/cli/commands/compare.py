@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from cluster.errors import ExitStatus
 from cluster.experiments import PAIR_NAMES
+from tui.cli.appearance_names import THEMES
 from tui.cli.argument_types import parse_export_file
 from tui.cli.commands.sim import parse_worker_count
 from tui.cli.errors import (
@@ -26,7 +27,7 @@ from tui.cli.errors import (
     exit_on_error,
 )
 from tui.cli.interrupts import interrupt_on_termination
-from tui.cli.options import ARCHITECTURES, JSON_HELP, THEMES, add_duration_option
+from tui.cli.options import ARCHITECTURES, JSON_HELP, add_duration_option
 from tui.cli.output import print_result, warn
 from tui.cli.parser import Commands, Parser, run_async
 from tui.cli.progress import ProgressBar

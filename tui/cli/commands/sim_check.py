@@ -38,7 +38,7 @@ from cluster.sim.trial import (
     options_from_spec,
     start_trial_worker,
 )
-from tui.cli.commands.sim import OutputFiles
+from tui.cli.commands.sim_files import OutputFiles
 from tui.cli.errors import EXIT_FAILURE, CommandError, OptionError
 from tui.cli.output import print_result, warn
 from tui.cli.text.sim_check import (

@@ -27,7 +27,7 @@ from cluster.experiments.pairs.model import (
     check_bound,
 )
 from cluster.messages import Packet, Ping
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from cluster.values.members import NodeId
 
 FEW: Final = 8

@@ -29,7 +29,7 @@ from cluster.experiments.pairs.model import (
     in_seconds,
 )
 from cluster.messages import PutRequest
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from cluster.values.members import NodeId
 
 STOPPED: Final = NodeId("n3")

@@ -28,7 +28,7 @@ from cluster.experiments.pairs.model import (
 )
 from cluster.facts import Fact, ProbeMissed
 from cluster.messages import Ack, Packet
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from cluster.values.members import NodeId
 
 ENDS: Final = (NodeId("n1"), NodeId("n2"))

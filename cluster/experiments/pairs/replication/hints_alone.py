@@ -42,7 +42,7 @@ from cluster.messages import (
     ReadResponse,
 )
 from cluster.sim.cluster import NotReachedError
-from cluster.sim.simulator import Host
+from cluster.sim.hosts import Host
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import Record, merkle_leaf_index, scan_position
