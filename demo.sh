@@ -4,7 +4,7 @@
 #   ./demo.sh                 run the live demo (same as ./demo.sh demo)
 #   ./demo.sh learn           take the tutorial
 #   ./demo.sh ARGS...         run a masterless command, such as ./demo.sh status
-#   ./demo.sh test [--all | --slow] [PYTEST ARGS...]
+#   ./demo.sh test [--slow] [PYTEST ARGS...]
 #   ./demo.sh test --install  install the test dependencies without running anything
 #
 # The script works from any directory and through symbolic links. It requires Python 3.11 or newer,
@@ -333,7 +333,7 @@ run_tests() {
     bin=$venv/bin
     trap 'exit 130' INT # A tool that handles Ctrl-C would otherwise count as a failed step.
     if [ $# -gt 0 ]; then
-        "$python" -m pytest -p tests.policy.deferring -p tests.policy.arguments "$@" >/dev/null ||
+        "$python" -m pytest -p tests.policy.arguments "$@" >/dev/null ||
             fail "pytest rejected the arguments; see ./demo.sh test --help."
     fi
     step "format (ruff)" "$bin/ruff" format --check --quiet .
@@ -355,8 +355,7 @@ run_tests() {
         [ ! -w tests/__pycache__ ] || : >"$compiled_marker"
     fi
     # Each worker collects all tests, so many workers would spend more time than they save.
-    step "tests (pytest)" "$python" -m pytest -n logical --maxprocesses 6 --dist loadgroup \
-        -p tests.policy.deferring --defer=tests/policy/deferred_tests.json "$@"
+    step "tests (pytest)" "$python" -m pytest -n logical --maxprocesses 6 --dist loadgroup "$@"
     [ -z "$failed_steps" ] || fail "$failed_steps failed; see above."
 }
 
@@ -364,9 +363,8 @@ if [ "${1:-}" = test ]; then
     shift
     case "${1:-}" in
         -h | --help)
-            echo "usage: ./demo.sh test [--all | --slow] [PYTEST ARGS...]"
+            echo "usage: ./demo.sh test [--slow] [PYTEST ARGS...]"
             echo "Check formatting, lint rules, types and import layers, then run the quick tests."
-            echo "The most expensive quick tests run only with --all, a path, -k or -m."
             echo "With --slow, also run the slow tests. Other arguments are passed to pytest."
             echo "With --install, only install the test dependencies."
             exit 0

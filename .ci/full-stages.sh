@@ -14,7 +14,10 @@ steps+=(
     "real_sweep"
 )
 
-stage_newest() { quick_tests 3.15; }
+# The tests of the stages `oldest` and `slow`.
+quick_and_slow="not slow or not long and not real and not sweep"
+
+stage_newest() { quick_tests 3.15 -m "$quick_and_slow" --hypothesis-profile quick; }
 stage_long() { run_tests "slow and long and not real and not sweep"; }
 stage_timed() { run_tests_with sweep "timed"; }
 stage_properties() { run_tests "hypothesis and not real" --hypothesis-profile thorough; }
@@ -26,7 +29,7 @@ stage_shuffled() {
     local seed
     seed=$(git rev-parse --short=8 HEAD)
     echo "==> the default seed is $seed" >&2
-    run_tests_with servers "not slow" --shuffle-files "$seed"
+    run_tests_with servers "$quick_and_slow" --shuffle-files "$seed"
 }
 
 # Real tests wait for most of their time, so the next stages start several workers per core.

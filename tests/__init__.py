@@ -8,7 +8,9 @@
 
 - Mark a test `real` if it starts processes, or needs a server, a browser or another optional program.
 - Mark a test `wording` if it pins text. Other tests assert codes, node names and numbers.
-- Add a slow test to `tests/policy/long_tests.txt` if it needs more than a second of CPU time per case.
+- Mark a test `slow` if it needs more than about 50 ms of CPU time per case, including its fixtures.
+- Also mark it `long` if it needs more than a second per case, or has many cases.
+- A test that is both `slow` and `real` runs only in `.ci/full`, unless you also mark it `smoke`.
 - The fault tests of real Cassandra, CouchDB and RabbitMQ clusters have the mark `sweep`.
 
 **Seeds.** If a test has a parameter named `seed`, all values after the first two are marked `sweep`

@@ -22,7 +22,7 @@ from hypothesis.internal.conjecture import providers
 from xdist.remote import Producer
 from xdist.scheduler import LoadGroupScheduling
 
-pytest_plugins = ["tests.policy.outcomes", "tests.policy.selection", "tests.policy.shuffling"]
+pytest_plugins = ["tests.policy.outcomes", "tests.policy.shuffling"]
 
 TEST_NUMBERS = count()
 SEEDS_QUICK = 2

@@ -1,4 +1,4 @@
-"""One run each of the demo, `inspect` and the talk, on real nodes. These tests are never deferred."""
+"""One run each of the demo, `inspect` and the talk, on real nodes. Keep these tests quick."""
 
 from __future__ import annotations
 

@@ -59,6 +59,7 @@ def miss_write(world: World, timers) -> tuple[str, str]:
     return victim, peer
 
 
+@pytest.mark.slow
 def test_dead_member_stays_on_the_ring_until_the_hold_ends(world) -> None:
     victim, peer = miss_write(world, ("removal",))
     assert victim in snapshot(world, peer).ring.members
@@ -77,6 +78,7 @@ def test_hold_that_releases_only_the_removal_skips_its_timeout(remaining, is_rem
     assert (victim not in snapshot(world, peer).ring.members) == is_removed
 
 
+@pytest.mark.slow
 def test_held_hint_is_delivered_after_its_usual_expiry(world) -> None:
     victim, _ = miss_write(world, ALL_TIMERS)
     world.start(victim)
@@ -84,6 +86,7 @@ def test_held_hint_is_delivered_after_its_usual_expiry(world) -> None:
     assert stored(world, victim) == [b"tea"]
 
 
+@pytest.mark.slow
 def test_restarted_replica_without_a_hold_cannot_start_anti_entropy(world) -> None:
     victim, _ = miss_write(world, ("anti-entropy", "removal"))
     world.start(victim)
@@ -93,6 +96,7 @@ def test_restarted_replica_without_a_hold_cannot_start_anti_entropy(world) -> No
     assert stored(world, victim) == [b"tea"]
 
 
+@pytest.mark.slow
 def test_hold_expires_after_a_lease_of_running_time(world) -> None:
     wait(world, 1, ALL_TIMERS)
     for name in world.hosts:
@@ -107,6 +111,7 @@ def test_hold_expires_after_a_lease_of_running_time(world) -> None:
     assert (expired.held_timers, expired.hold_expired_at > 0) == ((), True)
 
 
+@pytest.mark.slow
 def test_hold_does_not_survive_a_restart(world) -> None:
     wait(world, 1, ALL_TIMERS)
     world.kill("n1")
@@ -114,6 +119,7 @@ def test_hold_does_not_survive_a_restart(world) -> None:
     assert snapshot(world, "n1").held_timers == ()
 
 
+@pytest.mark.slow
 def test_drain_finishes_during_a_hold(world) -> None:
     owner = world.owners(KEY)[0]
     world.call(owner, PutRequest(KEY, b"tea"))
@@ -123,6 +129,7 @@ def test_drain_finishes_during_a_hold(world) -> None:
     assert snapshot(world, owner).drain.done
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("timers", [ALL_TIMERS, ("anti-entropy", "removal")])
 def test_deleted_key_does_not_return_after_a_long_hold(world, timers) -> None:
     victim, peer, _ = world.owners(KEY)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import get_args
 
+import pytest
 from msgspec.structs import replace
 
 from cluster.effects import Persist, PutRecord
@@ -22,6 +23,7 @@ def test_every_message_type_has_one_handler() -> None:
     assert set(MESSAGE_HANDLERS) == set(get_args(Message))
 
 
+@pytest.mark.slow
 def test_writes_in_one_packet_are_applied_in_order() -> None:
     world = World(3)
     world.until(world.agreed, 10, "a ring")

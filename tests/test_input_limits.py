@@ -50,6 +50,7 @@ def test_pipe_that_ends_is_read() -> None:
         assert read_file(f"/dev/fd/{reading}", 100) == b"secret"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reader", READERS)
 @pytest.mark.parametrize("fault", ["endless", "silent-pipe", "large"])
 def test_every_reader_rejects_a_file_beyond_its_limit(
@@ -96,6 +97,7 @@ ODD_SETTINGS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ODD_SETTINGS)
 def test_odd_settings_are_a_usage_error(tmp_path: Path, name: str) -> None:
     file = tmp_path / "config.toml"

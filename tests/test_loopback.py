@@ -24,6 +24,7 @@ async def test_stopping_a_server_closes_a_connection_at_any_stage(loop_iteration
             assert await asyncio.to_thread(client.recv, 1) == b""
 
 
+@pytest.mark.slow
 def test_two_processes_never_get_the_same_port():
     ours = set(free_ports(PORT_BLOCKS.step))
     program = "from tests.loopback import *; print(*free_ports(PORT_BLOCKS.step))"

@@ -55,6 +55,7 @@ def test_counter_that_would_overflow_is_rejected(field: int) -> None:
         decode(msgspec.msgpack.encode(values))
 
 
+@pytest.mark.slow
 @given(st.lists(st.binary(max_size=200), max_size=12), st.data())
 def test_frames_are_reassembled_from_arbitrary_chunks(
     bodies: list[bytes], data: st.DataObject

@@ -27,6 +27,8 @@ from cluster.values.members import MemberState
 from cluster.wire import decode, encode
 from tests.world import World
 
+pytestmark = pytest.mark.slow
+
 KEY, VALUE = b"greeting", b"\x00\xffnot text"
 
 

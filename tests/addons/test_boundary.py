@@ -12,7 +12,7 @@ import pytest
 
 from tests.tui.fullscreen.support import ROOT, open_terminal
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.smoke]
 
 COMMAND = (sys.executable, str(ROOT / "masterless.py"))
 IMPORT_LOGGER = """

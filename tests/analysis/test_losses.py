@@ -253,6 +253,7 @@ def precedes(a: ClientOperation, b: ClientOperation) -> bool:
     return a.applied_no_later_than < b.invoked
 
 
+@pytest.mark.slow
 @given(histories(), st.sampled_from([(), ("v0",), ("v1",), ("v2", "v3")]))
 def test_lost_writes_and_stale_reads_match_the_pairwise_definition(
     operations: tuple[ClientOperation, ...], found: tuple[str, ...]

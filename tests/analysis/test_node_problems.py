@@ -76,6 +76,7 @@ def exported(snapshots: list[Fact]) -> set[str]:
     return {code for gauge in gauges for code, is_present in gauge.items() if is_present}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("code", REPORTS)
 def test_gauge_and_status_report_the_same_problem(code):
     snapshots = snapshots_with(REPORTS[code])
@@ -128,6 +129,7 @@ def test_node_that_is_no_founder_needs_no_vote():
     assert not exported([*founders, replace(other, payload=replace(other.payload, voting=voting))])
 
 
+@pytest.mark.slow
 def test_discarded_write_is_exported_across_a_restart_until_it_is_accepted():
     cluster = LateObserver(Schedule([], nodes=3, architecture="failover"))
     cluster.simulation.client("n1").put("cart", b"tea")

@@ -106,6 +106,7 @@ def test_duplicate_fact_is_exported_once() -> None:
     assert parse_events(format_shiviz_log([one, one])) == [("n1", {"n1": 1}, "1 n2 n3")]
 
 
+@pytest.mark.slow
 def test_simulated_trace_has_gapless_clocks_and_sends_precede_receives() -> None:
     world = World(4, seed=5, config=DEMO)
     world.until(world.agreed, 5, "a ring")

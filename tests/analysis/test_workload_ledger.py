@@ -1,5 +1,7 @@
 """Tests the totals that real and simulated workloads share."""
 
+import pytest
+
 from cluster.analysis.workload_ledger import WorkloadLedger
 from cluster.config import SECOND
 from cluster.facts import WorkloadCounted
@@ -17,6 +19,7 @@ def test_write_whose_read_failed_is_not_lost() -> None:
     assert (audit.lost, audit.unreadable) == (totals.lost, totals.unanswered)
 
 
+@pytest.mark.slow
 def test_simulated_workload_reports_the_outage_of_a_dead_master() -> None:
     simulation = InteractiveSim(Setup(1, 3, rooms=0, architecture="single", answers_per_s=10))
     world = simulation.world

@@ -171,6 +171,7 @@ async def test_http_api_serves_tls(tmp_path: Path) -> None:
         assert await asyncio.to_thread(ask, address) == 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("old_rsa", "new_rsa"), [(False, False), (False, True), (True, False)])
 async def test_renewed_certificate_is_used_without_a_restart(
     tmp_path: Path, old_rsa: bool, new_rsa: bool

@@ -161,6 +161,7 @@ BAD: list[tuple[str, bytes, int]] = [
 ]
 
 
+@pytest.mark.slow
 async def test_invalid_requests_get_a_uniform_json_error(
     monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:

@@ -57,6 +57,7 @@ async def first_line(address: Address, request: bytes, tls: ssl.SSLContext | Non
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("scheme", ["http", "https"])
 @pytest.mark.parametrize("loop", LOOPS)
 def test_server_survives_a_break_at_every_step_of_a_request(

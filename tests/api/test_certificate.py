@@ -85,6 +85,8 @@ def test_weak_key_is_rejected_with_the_reason_of_openssl(tmp_path) -> None:
         Certificate(pem, pem)
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 @pytest.mark.wording
 @pytest.mark.parametrize("form", ["PKCS8", "TraditionalOpenSSL"])

@@ -18,6 +18,8 @@ from tui.cli.errors import CommandError
 from tui.cli.http_requests import send_request
 from tui.sources.http_probe import probe_http_api
 
+pytestmark = pytest.mark.slow
+
 TOKEN = "reads-and-no-more"
 
 

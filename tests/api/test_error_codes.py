@@ -6,11 +6,14 @@ import ast
 from pathlib import Path
 from typing import get_args
 
+import pytest
+
 from cluster.messages import ErrorCode
 
 SOURCE = Path(__file__).parents[2] / "cluster"
 
 
+@pytest.mark.slow
 def test_every_code_of_an_http_error_or_a_refusal_is_declared() -> None:
     sources = (path.read_text() for path in SOURCE.rglob("*.py"))
     codes = {

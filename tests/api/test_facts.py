@@ -87,6 +87,7 @@ async def test_observer_that_resumes_too_late_gets_facts_lost() -> None:
         assert (lost.payload, snapshot.seq) == (FactsLost(180), 200)
 
 
+@pytest.mark.slow
 async def test_slow_observer_does_not_block_the_node_and_gets_facts_lost() -> None:
     node = FakeNode()
     async with window(node) as address:

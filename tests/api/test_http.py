@@ -167,6 +167,7 @@ async def _survives(sent: bytes) -> bytes:
     return answer
 
 
+@pytest.mark.slow
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.one_of(st.binary(max_size=400), JUNK.map(lambda text: HEALTH[:-2] + text.encode())))
 def test_random_input_is_rejected_or_harmless(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from base64 import b64decode
 
 import msgspec
+import pytest
 
 from cluster.effects import Response
 from cluster.messages import (
@@ -69,6 +70,7 @@ async def test_long_value_is_truncated_and_reports_its_size() -> None:
     assert len(copy.siblings[0].value) < 400
 
 
+@pytest.mark.slow
 async def test_full_replica_has_whole_plain_and_typed_values() -> None:
     world, value = World(3), bytes(range(256)) * 20
     elements = [f"element {number:03}" for number in range(100)]
@@ -91,6 +93,7 @@ async def test_invalid_here_query_is_rejected() -> None:
         assert status == 400
 
 
+@pytest.mark.slow
 def test_local_read_contacts_no_other_node() -> None:
     world = World(5, seed=3)
     world.until(world.agreed, 20, "one view")
@@ -110,6 +113,7 @@ def test_local_read_contacts_no_other_node() -> None:
     assert all(c.versions == held[0].versions for c in held)
 
 
+@pytest.mark.slow
 def test_local_read_shows_a_stale_replica() -> None:
     world = World(3, seed=5)
     world.until(world.agreed, 20, "one view")

@@ -6,6 +6,7 @@ import json
 import re
 from pathlib import Path
 
+import pytest
 from msgspec.structs import replace
 from prometheus_client.openmetrics.parser import text_string_to_metric_families as open_metrics
 from prometheus_client.parser import text_string_to_metric_families as text_metrics
@@ -46,6 +47,7 @@ def watched() -> tuple[World, FakeNode]:
     return world, node
 
 
+@pytest.mark.slow
 async def test_metrics_report_operations_and_membership() -> None:
     world, node = watched()
     async with window(node) as address:
@@ -70,6 +72,7 @@ async def test_metrics_report_operations_and_membership() -> None:
         assert {f.name for f in open_metrics(body.decode())} >= {"masterless_operations"}
 
 
+@pytest.mark.slow
 async def test_request_errors_are_exported_by_service_and_class() -> None:
     world, node = World(3), FakeNode()
     world.until(world.agreed, 10, "a ring")
@@ -90,6 +93,7 @@ async def test_request_errors_are_exported_by_service_and_class() -> None:
     assert list(counts.values()) == [0] * 4
 
 
+@pytest.mark.slow
 async def test_manual_lists_exactly_the_exported_metrics() -> None:
     world, node = watched()
     world.give(world.hosts[N1], ProcessMeasured(0, 0, disk_usage=DiskUsage(1, 1)))
@@ -100,6 +104,7 @@ async def test_manual_lists_exactly_the_exported_metrics() -> None:
     assert exported == listed
 
 
+@pytest.mark.slow
 async def test_lapses_are_counted_for_each_peer_until_a_calm() -> None:
     world, node = World(3), FakeNode()
     world.until(world.agreed, 10, "a ring")
@@ -138,6 +143,7 @@ def test_no_alert_advises_a_destructive_step() -> None:
     assert re.match(r"Start or reconnect .* status", actions["MasterlessDataLost"])
 
 
+@pytest.mark.slow
 async def test_node_that_receives_partitions_is_alive_but_not_ready() -> None:
     world = World(3)
     world.until(world.agreed, 10, "a ring")

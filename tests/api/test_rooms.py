@@ -190,6 +190,7 @@ def test_room_name_is_valid_or_rejected(name: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @given(st.text(max_size=40), st.sampled_from(["POST", "DELETE"]), st.binary(max_size=20))
 async def test_arbitrary_query_succeeds_or_returns_400(
     query: str, method: str, body: bytes

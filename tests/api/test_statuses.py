@@ -13,6 +13,7 @@ ADD = b'{"add": 1}'
 KEEP_SIBLINGS = ("masterless", "primary", "single")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ARCHITECTURES)
 def test_keys_have_the_documented_statuses(architecture):
     simulation = Simulation(3, seed=1, architecture=architecture)

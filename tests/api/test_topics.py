@@ -78,6 +78,7 @@ async def test_topic_name_can_contain_any_character() -> None:
         assert (await heard(socket))["topic"] == "room/über"
 
 
+@pytest.mark.slow
 async def test_slow_subscriber_gets_a_missed_count_and_blocks_no_other() -> None:
     node = FakeNode(listener_patience_us=0)
     async with window(node) as address:

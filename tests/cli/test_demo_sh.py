@@ -127,6 +127,7 @@ def checkout(tmp_path: Path) -> Checkout:
     return made
 
 
+@pytest.mark.slow
 def test_only_the_first_run_installs(checkout: Checkout) -> None:
     script = checkout.root / "masterless.py"
     first = checkout.run("kv", "get", "a key")
@@ -145,6 +146,7 @@ def test_script_passes_its_name_to_the_program(checkout: Checkout) -> None:
     assert checkout.run("status").stdout == "./demo.sh\n"
 
 
+@pytest.mark.slow
 def test_a_changed_lock_is_installed_into_the_same_environment(checkout: Checkout) -> None:
     checkout.run()
     checkout.uv_calls()
@@ -154,6 +156,7 @@ def test_a_changed_lock_is_installed_into_the_same_environment(checkout: Checkou
     assert checkout.uv_calls() == ["uv pip"]
 
 
+@pytest.mark.slow
 def test_interrupted_installation_is_redone(checkout: Checkout) -> None:
     checkout.run()
     checkout.uv_calls()
@@ -163,6 +166,7 @@ def test_interrupted_installation_is_redone(checkout: Checkout) -> None:
     assert not (checkout.venv / "half a package").exists()
 
 
+@pytest.mark.slow
 def test_environment_is_recreated_if_its_python_was_removed(
     checkout: Checkout,
 ) -> None:
@@ -175,6 +179,7 @@ def test_environment_is_recreated_if_its_python_was_removed(
     assert checkout.uv_calls() == ["uv venv", "uv pip"]
 
 
+@pytest.mark.slow
 def test_tests_run_after_the_checkout_is_moved(checkout: Checkout) -> None:
     """Moving the checkout breaks installed scripts, whose shebang has an absolute path. The tests
     must still run.
@@ -193,6 +198,7 @@ def test_tests_run_after_the_checkout_is_moved(checkout: Checkout) -> None:
     assert "lint-imports --no-cache" in ran.stdout
 
 
+@pytest.mark.slow
 def test_failed_check_fails_the_command_but_does_not_hide_the_tests(checkout: Checkout) -> None:
     assert checkout.run("test", "--install").returncode == 0
     python = STUB_PYTHON.replace("-c|-m", "-c")
@@ -206,6 +212,7 @@ def test_failed_check_fails_the_command_but_does_not_hide_the_tests(checkout: Ch
     assert "pyrefly" in ran.stderr
 
 
+@pytest.mark.slow
 def test_invalid_test_arguments_fail_before_the_checks(checkout: Checkout) -> None:
     assert checkout.run("test", "--install").returncode == 0
     (checkout.venv / "bin/python").write_text('#!/bin/sh\ncase "$*" in *--bogus) exit 4 ;; esac\n')
@@ -213,6 +220,7 @@ def test_invalid_test_arguments_fail_before_the_checks(checkout: Checkout) -> No
     assert (ran.returncode, ran.stdout) == (1, "")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["tests/store", "tests/store/test_ring.py::test_owners"])
 def test_only_the_first_run_of_all_tests_compiles_them(checkout: Checkout, path: str) -> None:
     assert checkout.run("test", "--install").returncode == 0
@@ -235,6 +243,7 @@ def test_only_the_first_run_of_all_tests_compiles_them(checkout: Checkout, path:
     assert count_collections() == 0
 
 
+@pytest.mark.slow
 def test_environment_is_not_deleted_while_a_process_uses_it(checkout: Checkout) -> None:
     checkout.run()
     checkout.uv_calls()
@@ -275,6 +284,7 @@ def test_symlinked_environment_is_not_modified(checkout: Checkout) -> None:
     assert checkout.run().returncode == 0
 
 
+@pytest.mark.slow
 def test_script_called_through_symlinks_uses_its_own_directory(checkout: Checkout) -> None:
     home = checkout.root.parent / "home"
     theirs = home / ".venv" / "bin" / "python"
@@ -289,6 +299,7 @@ def test_script_called_through_symlinks_uses_its_own_directory(checkout: Checkou
     assert sorted(path.name for path in home.iterdir()) == [".venv", "first", "masterless"]
 
 
+@pytest.mark.slow
 def test_concurrent_setup_waits_for_the_lock(checkout: Checkout) -> None:
     turn = checkout.root / ".venv-setup"
     turn.symlink_to(f"{os.getpid()}:{Path(sys.executable).name}")
@@ -302,6 +313,7 @@ def test_concurrent_setup_waits_for_the_lock(checkout: Checkout) -> None:
     assert not turn.is_symlink()
 
 
+@pytest.mark.slow
 def test_stale_setup_lock_is_ignored(checkout: Checkout) -> None:
     (checkout.root / ".venv-setup").symlink_to(f"{os.getpid()}:another program")
     assert checkout.run().returncode == 0
@@ -314,6 +326,7 @@ def test_interrupted_installation_releases_the_lock(checkout: Checkout) -> None:
     assert not list(checkout.root.glob(".venv-*"))
 
 
+@pytest.mark.slow
 def test_failed_installation_is_reported_and_retried_on_the_next_run(checkout: Checkout) -> None:
     failed = checkout.run(UV_FAILS="1")
     assert failed.returncode == 1
@@ -323,6 +336,7 @@ def test_failed_installation_is_reported_and_retried_on_the_next_run(checkout: C
     assert checkout.uv_calls() == ["uv venv", "uv pip"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("pip_output", "cause"),
     [
@@ -348,6 +362,7 @@ def test_failed_installation_states_its_cause(tmp_path: Path, pip_output: str, c
     assert not list(checkout.root.glob(".venv-*"))
 
 
+@pytest.mark.slow
 def test_counter_of_packages_reaches_its_total(tmp_path: Path) -> None:
     checkout = Checkout(tmp_path)
     checkout.tool("python3.15", STUB_SYSTEM_PYTHON)
@@ -364,6 +379,7 @@ def test_counter_of_packages_reaches_its_total(tmp_path: Path) -> None:
     assert re.findall(r"\d+ of \d+", ran.stderr) == ["1 of 2", "2 of 2"]
 
 
+@pytest.mark.slow
 def test_setup_falls_back_to_pip_if_uv_fails(checkout: Checkout) -> None:
     checkout.tool("python3.12", STUB_SYSTEM_PYTHON)
     ran = checkout.run(UV_FAILS="1")
@@ -395,6 +411,7 @@ def test_only_the_first_section_of_the_lock_is_needed_to_run(checkout: Checkout)
     assert "pytest==" not in wanted
 
 
+@pytest.mark.slow
 def test_only_the_site_command_installs_the_generator_of_the_manual(checkout: Checkout) -> None:
     wanted = checkout.venv / "wanted.txt"
     checkout.run("--version")
@@ -446,6 +463,7 @@ def test_a_real_installation_runs(tmp_path: Path) -> None:
     assert ran.stdout.startswith("masterless ")
 
 
+@pytest.mark.slow
 def test_docs_invoke_the_program_as_demo_sh() -> None:
     """Examples must use `./demo.sh`, because only the setup in deploy.md puts `masterless` on the
     PATH.

@@ -72,6 +72,8 @@ def test_broken_pipe_is_a_failure_unless_it_is_the_output() -> None:
     assert report_failure(os_error(errno.EPIPE), "masterless") == 1
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 @pytest.mark.parametrize("is_temporary", [True, False])
 def test_full_disk_advice_fits_the_directory(
@@ -92,12 +94,16 @@ def test_full_disk_advice_fits_the_directory(
     assert ("TMPDIR" in message) == is_temporary
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 def test_low_soft_limit_on_open_files_is_raised() -> None:
     result = run_limited("-Sn 12", "demo", "--nodes", "2", "--for", "1")
     assert result.returncode == 0, result.stderr
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 @pytest.mark.parametrize(
     ("limit", "kind"), [("-n 24", "too-many-files"), ("-v 1000000", "out-of-memory")]
@@ -127,6 +133,7 @@ for start in (lambda: subprocess.run("true"), threading.Thread().start):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux counts threads as processes")
 def test_process_limit_is_recognised() -> None:
     command = [sys.executable, "-c", FORK_WITHOUT_PROCESSES]

@@ -79,6 +79,7 @@ def test_every_kind_has_a_row_and_a_server() -> None:
     assert set(get_args(FailureKind)) == FAILURE_TABLE.keys() == MEMBERS.keys()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", MEMBERS)
 async def test_status_gives_the_advice_for_the_cause(kind, tmp_path, monkeypatch) -> None:
     async with cluster_with(kind, tmp_path, monkeypatch) as addresses:
@@ -87,6 +88,7 @@ async def test_status_gives_the_advice_for_the_cause(kind, tmp_path, monkeypatch
     assert_advice(view, at, kind, addresses["n2"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", MEMBERS)
 async def test_incidents_and_flow_give_the_advice_for_the_cause(
     kind, tmp_path, monkeypatch, capsys
@@ -104,6 +106,7 @@ async def test_incidents_and_flow_give_the_advice_for_the_cause(
         assert member_step(kind, "n2", [addresses["n2"]]) in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", MEMBERS)
 async def test_dashboard_gives_the_advice_for_the_cause(kind, tmp_path, monkeypatch) -> None:
     def has_cause(view: ClusterView) -> bool:
@@ -124,6 +127,7 @@ async def test_dashboard_gives_the_advice_for_the_cause(kind, tmp_path, monkeypa
     assert_advice(view, view.nodes["n1"].reported_at, kind, addresses["n2"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["timeout", "unfinished"])
 async def test_dead_member_that_accepts_connections_is_hung(kind, tmp_path, monkeypatch) -> None:
     def is_hung(view: ClusterView) -> bool:
@@ -141,6 +145,7 @@ async def test_dead_member_that_accepts_connections_is_hung(kind, tmp_path, monk
             await source.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["wrong-purpose", "weak-key", "no-ca-file", "other", "unresolved"])
 async def test_cause_at_the_given_address_has_the_same_row(kind, tmp_path, monkeypatch) -> None:
     async with cluster_with(kind, tmp_path, monkeypatch) as addresses:
@@ -155,6 +160,7 @@ async def test_cause_at_the_given_address_has_the_same_row(kind, tmp_path, monke
     assert f"{describe_failure(failure)}. {direct_step(failure)}" in str(raised.value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["other", "http-status", "unlisted"])
 async def test_unlisted_cause_quotes_the_reason(kind, tmp_path, monkeypatch) -> None:
     reasons = {"other": "signature failure", "http-status": "502", "unlisted": "No buffer space"}
@@ -164,6 +170,7 @@ async def test_unlisted_cause_quotes_the_reason(kind, tmp_path, monkeypatch) -> 
     assert reasons[kind] in check.reason
 
 
+@pytest.mark.slow
 async def test_dashboard_reports_failing_new_connections_beside_an_open_stream(
     tmp_path, monkeypatch
 ) -> None:
@@ -185,6 +192,7 @@ async def test_dashboard_reports_failing_new_connections_beside_an_open_stream(
     assert any(cause in line.text for line in view.events)
 
 
+@pytest.mark.slow
 async def test_gossip_port_is_not_mistaken_for_a_node_without_tls(tmp_path, monkeypatch) -> None:
     gossip_port = MEMBERS["gossip-port"]._replace(uses_https=True)
     monkeypatch.setitem(MEMBERS, "gossip-port", gossip_port)

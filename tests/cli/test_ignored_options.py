@@ -15,6 +15,7 @@ def parse(line: str) -> None:
     masterless.parser(line.split(), "masterless").parse_args(line.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "line",
     [

@@ -197,6 +197,7 @@ def test_wheel_has_no_file_of_an_earlier_build(wheel: Path) -> None:
         assert DELETED_MODULE not in archive.namelist()
 
 
+@pytest.mark.smoke
 def test_every_import_in_the_wheel_works(wheel: Path, installed: Path, tmp_path: Path) -> None:
     """Import every external module that the wheel uses, including those imported inside
     functions.
@@ -230,6 +231,7 @@ def imported_modules(source: bytes) -> set[str]:
     return {name for name in modules if name.partition(".")[0] not in standard}
 
 
+@pytest.mark.smoke
 @pytest.mark.parametrize("python", [THIS_PYTHON, *OTHER_PYTHONS])
 def test_installed_command_behaves_as_the_readme_describes(
     python: str, wheel: Path, installed: Path, tmp_path: Path

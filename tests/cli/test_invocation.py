@@ -76,6 +76,7 @@ except KeyboardInterrupt:
 """
 
 
+@pytest.mark.slow
 def test_ctrl_c_is_not_lost_during_type_inspection() -> None:
     """msgspec could swallow a KeyboardInterrupt, because it treats any exception during type
     inspection as a missing attribute.
@@ -85,11 +86,13 @@ def test_ctrl_c_is_not_lost_during_type_inspection() -> None:
     assert ran.stdout == "interrupted\n", ran.stderr
 
 
+@pytest.mark.slow
 def test_version_matches_the_package() -> None:
     assert 'version = {attr = "cluster.version.VERSION"}' in (ROOT / "pyproject.toml").read_text()
     assert run("--version").stdout == f"masterless {masterless.VERSION}\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words",
     [
@@ -146,6 +149,7 @@ def test_arguments_after_double_dash_are_not_options(words: str, taken: dict[str
     assert found | taken == found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "message"),
     [
@@ -261,6 +265,7 @@ def test_response_is_read_while_it_arrives_fast_enough(
     assert clock[0] == pytest.approx(lasts_s, abs=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", ["ANSWER_WITHIN_S", "ANSWER_BYTES_MAX"])
 @pytest.mark.parametrize("part", [b" " * 65_536, b"HTTP/1.1 100 Continue\r\n\r\n" * 1_000])
 def test_endless_response_hits_the_time_or_size_limit(

@@ -33,12 +33,14 @@ def test_help_lists_each_command_once_in_the_order_of_its_group() -> None:
     assert sorted(listed) == sorted(command_names())
 
 
+@pytest.mark.slow
 def test_every_command_with_an_address_has_the_option() -> None:
     for name in command_names():
         usage = find_parser([name]).format_usage()
         assert ("ADDRESS" in usage) == ("--at ADDRESS" in usage), name
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "rest"),
     [
@@ -67,6 +69,7 @@ def test_missing_or_repeated_address_is_a_usage_error(rest: str) -> None:
     assert raised.value.code == 2
 
 
+@pytest.mark.slow
 def test_ring_names_the_nodes_that_store_a_key(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

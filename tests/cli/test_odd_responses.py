@@ -44,12 +44,16 @@ def exit_status(*arguments: str) -> int:
     return result.returncode
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.parametrize("command", ["inspect {} --plain", "kv delete a --json --at {}"])
 def test_deeply_nested_json_is_not_from_a_node(command: str) -> None:
     with serving(b"[" * 50_000) as address:
         assert exit_status(*command.format(address).split()) == 3
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_huge_content_length_is_not_allocated() -> None:
     with serving(b"x", length=2**62) as address:
         assert exit_status("kv", "get", "a", "--at", address) == 3

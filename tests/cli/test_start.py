@@ -67,6 +67,8 @@ def test_interrupt_during_startup_exits_silently(checkout: Path, word: str) -> N
         assert [(code, output) for code, output in ends if code not in fine or output] == []
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_ignored_sigint_stays_ignored(checkout: Path) -> None:
     ran = subprocess.run(
         ["sh", "-c", 'trap "" INT; kill -INT $$; exec "$0" --version', str(checkout / "demo.sh")],
@@ -155,6 +157,8 @@ def test_wait_longer_than_a_second_prints_the_address(word: str, tmp_path: Path)
     assert len(rest) == 1
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_fast_response_prints_no_progress_message() -> None:
     output = asked(lambda http_address: ["inspect", http_address, "--plain"], b"nonsense\r\n\r\n")
     assert len(output.splitlines()) == 1

@@ -49,6 +49,7 @@ def assert_commands_use(address: str, text: str, count: int = 1) -> None:
         assert shlex.quote(address) in command.split(), text
 
 
+@pytest.mark.slow
 def test_forget_without_a_terminal(address, view_and_time, monkeypatch) -> None:
     monkeypatch.setattr(operate, "cluster_view", lambda _: view_and_time)
     args = parse("forget", "n3", "--at", address)

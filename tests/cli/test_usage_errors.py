@@ -20,6 +20,7 @@ def usage_error(capsys: pytest.CaptureFixture[str], line: str) -> str:
     return message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("typed", "corrected"),
     [
@@ -81,6 +82,7 @@ def test_error_points_to_the_help_of_its_command(
     assert usage_error(capsys, typed).endswith(f"(see masterless {command} --help)")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("typed", "command"),
     [
@@ -99,6 +101,7 @@ def test_conflicting_options_point_to_the_help_of_their_command(
     assert capsys.readouterr().err.endswith(f" (see masterless {command} --help)\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("typed", "suggestion"),
     [

@@ -279,6 +279,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", WORDING)
 def test_output_contains_its_phrases(scenario: str) -> None:
     render, phrases = WORDING[scenario]

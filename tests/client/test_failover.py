@@ -144,6 +144,7 @@ async def test_other_web_server_is_not_mistaken_for_an_absent_key(connect: Any) 
     assert raised.value.kind == "protocol"
 
 
+@pytest.mark.slow
 async def test_token_and_tls_are_arguments(connect: Any, tmp_path: Path) -> None:
     chain, key = certificate(tmp_path)
     server_context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
@@ -235,6 +236,7 @@ async def test_closing_a_client_during_a_write_reports_an_unknown_outcome(connec
             await writing
 
 
+@pytest.mark.slow
 async def test_cancelled_calls_give_up_their_turn() -> None:
     async with window(node(WRITTEN)) as address, AsyncClient(address, timeout=20) as client:
         calls = [asyncio.ensure_future(client.increment("k")) for _ in range(300)]
@@ -246,6 +248,7 @@ async def test_cancelled_calls_give_up_their_turn() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_time_in_the_queue_is_not_part_of_the_timeout() -> None:
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"\r\n\r\n")

@@ -46,6 +46,7 @@ def list_with_event(
     return listed if at in numbers else None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ARCHITECTURES)
 def test_list_has_the_live_keys_with_the_prefix(kind: ArchitectureName) -> None:
     cluster = cluster_with_keys(kind, 3)
@@ -73,6 +74,7 @@ def test_records_of_rooms_are_listed_only_under_their_prefix() -> None:
     assert (client.keys("ro"), client.keys("room/")) == (["road"], ["room/friday"])
 
 
+@pytest.mark.slow
 def test_one_unread_node_is_named_and_two_make_the_list_incomplete() -> None:
     cluster = cluster_with_keys()
     cluster.kill("n2")
@@ -87,6 +89,7 @@ def test_one_unread_node_is_named_and_two_make_the_list_incomplete() -> None:
     assert (listed.reason, list(listed.unread)) == ("nodes-unread", ["n2", "n4"])
 
 
+@pytest.mark.slow
 def test_scan_repairs_nothing_and_merges_both_sides_of_a_split() -> None:
     cluster = cluster_with_keys()
     cluster.split("n1", "n2")
@@ -104,6 +107,7 @@ def test_scan_repairs_nothing_and_merges_both_sides_of_a_split() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_split_that_heals_between_any_two_requests_hides_no_key() -> None:
     """The fallback nodes hand their copies to owners that the scan has already read."""
     config = replace(DEMO, ring=RingConfig(partitions=10))
@@ -128,6 +132,7 @@ def test_split_that_heals_between_any_two_requests_hides_no_key() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_removal_of_tombstones_during_the_scan_revives_no_key() -> None:
     """The scan reads the stale values of n1, and then the nodes that have removed the tombstones."""
     config = replace(SMALL, reap=replace(SMALL.reap, tombstone_grace_us=SECOND))
@@ -151,6 +156,7 @@ def test_removal_of_tombstones_during_the_scan_revives_no_key() -> None:
     assert at > 9
 
 
+@pytest.mark.slow
 def test_forgotten_node_revives_no_key() -> None:
     config = replace(SMALL, reap=replace(SMALL.reap, tombstone_grace_us=SECOND))
     facts: list[Fact] = []
@@ -181,6 +187,7 @@ def test_node_that_is_wiped_during_the_scan_is_not_trusted() -> None:
     assert (listed, listed.reason) == ([], "data-lost")
 
 
+@pytest.mark.slow
 def test_scan_gives_up_if_a_node_keeps_restarting() -> None:
     cluster = cluster_with_keys(size=3)
 
@@ -217,6 +224,7 @@ def test_ring_that_is_smaller_than_a_write_quorum_proves_nothing() -> None:
     assert cluster.client("n1").keys(partial=True).reason == "replicas-incomplete"
 
 
+@pytest.mark.slow
 def test_second_failover_master_is_reported_and_lists_its_own_keys() -> None:
     cluster = cluster_with_keys("failover", 3)
     cluster.split("n3")
@@ -229,6 +237,7 @@ def test_second_failover_master_is_reported_and_lists_its_own_keys() -> None:
     assert cluster.client("n1").keys(partial=True).reason == "nodes-unread"
 
 
+@pytest.mark.slow
 def test_empty_failover_master_is_not_believed_until_it_has_merged_its_followers() -> None:
     cluster = cluster_with_keys("failover", 3)
     cluster.kill("n2")
@@ -247,6 +256,7 @@ def test_empty_failover_master_is_not_believed_until_it_has_merged_its_followers
     assert listed == KEYS
 
 
+@pytest.mark.slow
 def test_deposed_majority_master_is_not_believed() -> None:
     cluster = cluster_with_keys("majority", 3)
     cluster._world.skew_clock("n1", 0, -950_000)  # A slow clock delays the master's resignation.
@@ -257,6 +267,7 @@ def test_deposed_majority_master_is_not_believed() -> None:
     assert cluster.client("n1").keys() == [*KEYS, "new"]
 
 
+@pytest.mark.slow
 def test_deposed_majority_master_is_not_believed_if_no_other_voter_can_be_read() -> None:
     cluster = cluster_with_keys("majority", 3)
     cluster._world.skew_clock("n1", 0, -950_000)  # A slow clock delays the master's resignation.
@@ -278,6 +289,7 @@ def test_majority_master_lists_no_uncommitted_write() -> None:
     assert cluster.client("n1").keys() == KEYS
 
 
+@pytest.mark.slow
 def test_node_with_wrong_options_lists_its_own_keys_and_counts_as_unread() -> None:
     cluster = cluster_with_keys(size=3)
     cluster.kill("n3")
@@ -305,6 +317,7 @@ def test_corrupt_record_makes_the_list_incomplete_until_it_is_written_again() ->
     assert client.keys() == KEYS
 
 
+@pytest.mark.slow
 def test_requests_go_only_to_members_that_the_given_node_knows() -> None:
     cluster = cluster_with_keys(size=4)
     cluster.split("n1")
@@ -370,6 +383,7 @@ def test_prefix_that_is_longer_than_any_key_is_an_error() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ARCHITECTURES)
 @pytest.mark.parametrize("seed", range(1, 6))
 def test_no_list_is_silently_wrong(kind: ArchitectureName, seed: int) -> None:

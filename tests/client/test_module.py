@@ -33,6 +33,7 @@ assert not {"asyncio", "aiohttp", "msgspec"} & set(sys.modules)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("script", ["program.py", "test_masterless.py", "cluster.py"])
 def test_import_has_no_side_effects(script: str, tmp_path: Path) -> None:
     (tmp_path / script).write_text(COMPARE_STATE)

@@ -9,6 +9,8 @@ import pytest
 from masterless import PACKAGES
 from tests.client.support import ROOT, run_python
 
+pytestmark = pytest.mark.slow
+
 USE_PACKAGE = {
     "cluster": "from masterless import Client",
     "tui": "from masterless import ClusterView",

@@ -96,6 +96,7 @@ def owners(cluster: masterless.Simulation, key: str) -> list[str]:
     return list(ring.owners[partition_of(key.encode(), ring.partitions)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ARCHITECTURES)
 def test_abandoned_attempts_do_not_undo_later_changes(architecture: ArchitectureName) -> None:
     cluster = masterless.Simulation(3, architecture=architecture, seed=1)
@@ -125,6 +126,7 @@ def test_abandoned_attempts_do_not_undo_later_changes(architecture: Architecture
     assert [client.get(key).context for key in keys] == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ARCHITECTURES)
 @pytest.mark.parametrize("later_writes", [1, MANY])
 def test_repeat_of_an_applied_write_does_not_undo_later_writes(
@@ -150,6 +152,7 @@ def test_repeat_keeps_the_version_of_the_applied_attempt() -> None:
     writer.put("k", "next", context=result.context, if_unchanged=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("later_writes", [1, MANY])
 def test_new_master_never_applies_a_repeat_again(later_writes: int) -> None:
     cluster = masterless.Simulation(3, architecture="majority", seed=1)
@@ -168,6 +171,7 @@ def test_new_master_never_applies_a_repeat_again(later_writes: int) -> None:
     assert cluster.client().get("k").values == (b"new",)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["pause", "split"])
 @pytest.mark.parametrize("change", ["put", "delete", "remove", "delete set", "overwrite set"])
 def test_attempt_on_a_stale_replica_does_not_survive_a_change(fault: str, change: str) -> None:
@@ -194,6 +198,7 @@ def test_attempt_on_a_stale_replica_does_not_survive_a_change(fault: str, change
     assert client.get("k", r=3).values == expected
 
 
+@pytest.mark.slow
 def test_repeat_across_a_partition_does_not_survive_many_changes() -> None:
     cluster = masterless.Simulation(5, seed=1)
     cluster.split("n5", "n3")  # The first attempt goes to n5, and the retry goes to n4.
@@ -206,6 +211,7 @@ def test_repeat_across_a_partition_does_not_survive_many_changes() -> None:
     assert near.get("k", r=3).values == (b"new",)
 
 
+@pytest.mark.slow
 def test_forwarded_write_does_not_return_after_a_delete() -> None:
     cluster = masterless.Simulation(5, seed=1)
     replicas = owners(cluster, "k")
@@ -235,6 +241,7 @@ def test_pause_may_outlast_the_grace_period_of_tombstones() -> None:
     assert (result.values, result.context) == ((), "")
 
 
+@pytest.mark.slow
 def test_concurrent_writes_of_the_same_value_remain_distinct() -> None:
     cluster = masterless.Simulation(3, seed=1)
     client = cluster.client()
@@ -246,6 +253,7 @@ def test_concurrent_writes_of_the_same_value_remain_distinct() -> None:
     assert sorted(client.get("k", r=3).values) == [b"replacement", b"same"]
 
 
+@pytest.mark.slow
 def test_identifier_that_is_reused_for_another_value_is_another_write() -> None:
     client = masterless.Simulation(3, architecture="majority").client()
     for value in (b"a", b"b", b"a"):
@@ -268,6 +276,7 @@ def test_invalid_identity_is_rejected(headers: dict[str, str]) -> None:
     assert raised.value.code == "bad header"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ["masterless", "single"])
 def test_abandoned_room_requests_are_not_applied_again(architecture: ArchitectureName) -> None:
     cluster = masterless.Simulation(3, architecture=architecture, seed=1, rooms=[Board])
@@ -288,6 +297,7 @@ def test_abandoned_room_requests_are_not_applied_again(architecture: Architectur
     assert raised.value.code == "no such room"
 
 
+@pytest.mark.slow
 def test_repeated_room_call_receives_the_first_reply() -> None:
     cluster = masterless.Simulation(3, seed=1, rooms=[Board])
     client = cluster.client()
@@ -298,6 +308,7 @@ def test_repeated_room_call_receives_the_first_reply() -> None:
     assert client.call_room("b", {}).value == {"text": "newest", "writes": 2}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("through_home", [True, False])
 def test_call_that_waited_in_a_paused_home_is_not_applied_again(*, through_home: bool) -> None:
     cluster = masterless.Simulation(5, seed=1, rooms=[Board])
@@ -312,6 +323,7 @@ def test_call_that_waited_in_a_paused_home_is_not_applied_again(*, through_home:
     assert client.call_room("b", {}).value == {"text": "newest", "writes": 2}
 
 
+@pytest.mark.slow
 def test_identifiers_do_not_make_a_simulation_random() -> None:
     def run() -> str:
         cluster = masterless.Simulation(3, seed=1)
@@ -321,6 +333,7 @@ def test_identifiers_do_not_make_a_simulation_random() -> None:
     assert run() == run()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill", "pause"])
 def test_ordinary_failover_succeeds_on_a_busy_set_and_a_busy_room(fault: str) -> None:
     cluster = masterless.Simulation(3, seed=1, rooms=[Board])
@@ -348,6 +361,7 @@ def test_ordinary_failover_succeeds_on_a_busy_set_and_a_busy_room(fault: str) ->
     assert other.call_room("b", {}).value["text"] == "repeat"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ARCHITECTURES)
 @pytest.mark.parametrize(("repeated", "later"), [("remove", "add"), ("add", "remove")])
 def test_repeated_update_whose_receipt_is_gone_has_an_unknown_outcome(
@@ -367,6 +381,7 @@ def test_repeated_update_whose_receipt_is_gone_has_an_unknown_outcome(
     assert client.get("k").json() == (["a"] if later == "add" else [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["add", "remove"])
 def test_repeat_on_a_replica_that_missed_the_receipt_removes_nothing(change: str) -> None:
     cluster = masterless.Simulation(3, seed=1)
@@ -398,6 +413,7 @@ def test_element_that_is_added_often_keeps_a_bounded_number_of_dots() -> None:
         assert number in members
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("act", ["call", "open"])
 def test_repeat_that_a_room_has_forgotten_has_an_unknown_outcome(act: str) -> None:
     cluster = masterless.Simulation(3, seed=1, rooms=[Board])

@@ -65,6 +65,7 @@ async def test_close_ends_the_iteration_of_another_thread(secure: bool, tmp_path
             assert await asyncio.wait_for(reading, 10) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("secure", [False, True])
 @pytest.mark.parametrize("client_class", [Client, AsyncClient])
 async def test_subscription_continues(client_class: type, secure: bool, tmp_path: Path) -> None:
@@ -97,6 +98,7 @@ async def test_subscription_continues(client_class: type, secure: bool, tmp_path
             assert await receive_eventually() == (b"5", True)
 
 
+@pytest.mark.slow
 async def test_subscriptions_do_not_exhaust_the_connections_of_an_async_client() -> None:
     async with window(FakeNode()) as address, AsyncClient(address) as client:
         async with AsyncExitStack() as subscriptions:

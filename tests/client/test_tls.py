@@ -74,6 +74,7 @@ def test_other_host_name_and_other_ca_are_rejected(tmp_path: Path) -> None:
         handshake(client_context(issue(tmp_path / "b")[0]), server, "node")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("files", "culprit"),
     [
@@ -96,6 +97,7 @@ def test_error_names_the_unusable_file(
     assert "_ssl.c" not in str(raised.value)
 
 
+@pytest.mark.slow
 def test_renewed_ca_file_replaces_the_trusted_ca(tmp_path: Path) -> None:
     ca_file, old_server = issue(tmp_path / "a")
     new_ca_file, new_server = issue(tmp_path / "b")
@@ -109,6 +111,7 @@ def test_renewed_ca_file_replaces_the_trusted_ca(tmp_path: Path) -> None:
             handshake(client, server, host)
 
 
+@pytest.mark.slow
 def test_renewed_client_certificate_is_used_once_its_key_matches(tmp_path: Path) -> None:
     ca_file, server = issue(tmp_path / "a")
     issue(tmp_path / "b")

@@ -16,7 +16,7 @@ import time
 import urllib.error
 import urllib.request
 from collections import defaultdict
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Collection, Generator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -32,13 +32,18 @@ Headers = dict[str, str]
 _WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def each_release_with(file: str) -> pytest.MarkDecorator:
+def each_release_with(file: str, smoke: Collection[str] = ()) -> pytest.MarkDecorator:
     """Parametrize a test over the earlier releases whose fixture directory contains `file`. The
-    test receives that directory as `release`.
+    test receives that directory as `release`. The releases in `smoke` get the mark of that name.
     """
     releases = sorted(path.parent for path in HERE.glob(f"*/{file}"))
     assert releases
-    return pytest.mark.parametrize("release", releases, ids=lambda path: path.name)
+    assert set(smoke) <= {path.name for path in releases}
+    cases = [
+        pytest.param(path, id=path.name, marks=pytest.mark.smoke if path.name in smoke else ())
+        for path in releases
+    ]
+    return pytest.mark.parametrize("release", cases)
 
 
 def each_distinct_sample(file: str, folder: str) -> pytest.MarkDecorator:

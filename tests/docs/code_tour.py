@@ -72,7 +72,7 @@ def source_of(path: str, dotted_name: str) -> str:
 def _render_excerpt(match: re.Match[str]) -> str:
     path, name, tests = Excerpt.parse(match[1])
     first_test = tests[0].split("::")[1]
-    command = " \\\n  ".join((".venv/bin/python -m pytest", *tests))
+    command = " \\\n  ".join((".venv/bin/python -m pytest -m 'not sweep'", *tests))
     return (
         f"{fenced(source_of(path, name), 'python')}\n\n"
         f"`{name}` is in [`{path}`](../../{path}). "

@@ -77,4 +77,4 @@ class Exercise:
 
 if __name__ == "__main__":
     test_ids = [test for excerpt in excerpts() for test in excerpt.tests]
-    sys.exit(pytest.main(["--capture=no", *test_ids], plugins=[Exercise()]))
+    sys.exit(pytest.main(["--capture=no", "-m", "not sweep", *test_ids], plugins=[Exercise()]))

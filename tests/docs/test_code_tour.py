@@ -11,6 +11,7 @@ from tests.docs.code_tour import ROOT, excerpts, source_of
 from tests.docs.code_tour_breaks import EDITS
 
 
+@pytest.mark.slow
 def test_every_edit_changes_one_place_in_its_function() -> None:
     for path, name, _ in excerpts():
         source = source_of(path, name)

@@ -20,6 +20,7 @@ EARLIER_VERSION = re.compile(
 )
 
 
+@pytest.mark.slow
 def test_only_the_upgrade_and_contributor_pages_mention_earlier_versions() -> None:
     mentions = []
     for page in sorted(DOCS.rglob("*.md")):

@@ -50,6 +50,7 @@ def test_map_names_only_paths_that_exist() -> None:
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
 
+@pytest.mark.slow
 def test_map_gives_the_size_of_each_part_in_thousands_of_lines() -> None:
     """A file belongs to the part with the longest matching path. Either rounding is accepted."""
     parts = parts_of_the_map()

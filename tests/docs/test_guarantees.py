@@ -7,6 +7,8 @@ import re
 from pathlib import Path
 from typing import get_args
 
+import pytest
+
 from cluster.config import ArchitectureName
 from tests.search.rule_names import rules_in
 from tui.cli.manual_pages import heading_anchor
@@ -24,6 +26,7 @@ def checks_in(path: Path) -> set[str]:
     return tests | invariants | rules_in(path)
 
 
+@pytest.mark.slow
 def test_every_named_check_exists() -> None:
     named = set(re.findall(r"\[`([\w-]+)`\]\(\.\./\.\./(\S+\.py)\)", PAGE))
     assert named

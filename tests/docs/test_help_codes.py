@@ -21,6 +21,7 @@ def help_output(code: str, capsys: pytest.CaptureFixture[str]) -> str:
     return letters(capsys.readouterr().out)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("subcode", "pattern"),
     [
@@ -37,6 +38,7 @@ def test_help_finds_a_composed_subcode(
     assert pattern in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_subcode_without_a_pattern_accepts_no_suffix() -> None:
     assert masterless.main(["help", "not-in-cluster-start"]) == 2
 
@@ -62,6 +64,7 @@ def test_help_prints_the_meaning_of_every_code(
     assert missing == []
 
 
+@pytest.mark.slow
 def test_help_lists_the_subcodes_of_a_code(capsys: pytest.CaptureFixture[str]) -> None:
     rows = (REFERENCE / "subcodes.md").read_text("utf-8")
     subcodes = re.findall(r"(?m)^\| `data-lost` \| `([^`]+)`", rows)
@@ -70,6 +73,7 @@ def test_help_lists_the_subcodes_of_a_code(capsys: pytest.CaptureFixture[str]) -
     assert [subcode for subcode in subcodes if letters(subcode) not in output] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("code", ["node-dead", "node-failed"])
 def test_help_lists_a_subcode_that_two_codes_share(
     code: str, capsys: pytest.CaptureFixture[str]
@@ -77,6 +81,7 @@ def test_help_lists_a_subcode_that_two_codes_share(
     assert letters("found-silent") in help_output(code, capsys)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("misspelt", "code"), [("data-lots", "data-lost"), ("learner-hnug", "learner-hung")]
 )

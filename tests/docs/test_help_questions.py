@@ -12,6 +12,7 @@ import pytest
 import masterless
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize(
     ("question", "pages"),

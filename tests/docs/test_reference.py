@@ -39,6 +39,7 @@ def sources(*packages: str) -> list[str]:
     return [p.read_text("utf-8") for package in packages for p in (ROOT / package).rglob("*.py")]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("name", GENERATORS)
 def test_generated_file_is_current(name: str) -> None:
@@ -73,6 +74,7 @@ async def test_documented_query_parameters_are_those_that_the_handler_accepts(
     assert accepted == documented
 
 
+@pytest.mark.slow
 def test_every_error_code_is_documented_with_a_status_that_the_source_uses() -> None:
     assert set(ERRORS) == set(get_args(ErrorCode))
     statuses: dict[str, set[int]] = {}
@@ -102,6 +104,7 @@ def test_documented_object_has_the_fields_of_its_struct(schema: str, struct: typ
     assert set(TEXT["schemas"][schema]) == set(struct.__struct_encode_fields__)
 
 
+@pytest.mark.slow
 def test_every_setting_and_environment_variable_is_documented() -> None:
     text = "".join((*sources(*PACKAGES), (ROOT / "masterless.py").read_text("utf-8")))
     used = set(re.findall(r'"(MASTERLESS_[A-Z_]+)"', text))

@@ -59,6 +59,7 @@ def test_hints_are_delivered() -> None:
     assert run("replication", facts.HintsDelivered)
 
 
+@pytest.mark.long
 def test_key_gets_two_siblings() -> None:
     assert ("cart", 2) in {
         (each.key, each.count) for _, each in run("conflicts", facts.SiblingsKept)

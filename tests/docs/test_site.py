@@ -42,6 +42,7 @@ def count_blocks(html: str) -> Counter[str]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_pages_are_complete_and_self_contained(tmp_path: Path) -> None:
     """The build fails on a broken link. Each page is checked with markdown-it, which parses
     Markdown as GitHub does.

@@ -207,10 +207,12 @@ async def run_scenarios(backend: Backend, omitted: tuple[str, ...] = ()) -> None
     assert tested == backend.supported, "every fault needs a scenario"
 
 
+@pytest.mark.slow
 async def test_simulator() -> None:
     await run_scenarios(Simulator())
 
 
+@pytest.mark.slow
 async def test_public_simulation() -> None:
     # A program may split off a node that has exited, to start it behind the split.
     await run_scenarios(PublicSimulation(), omitted=("a side without a running node",))

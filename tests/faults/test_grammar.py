@@ -99,6 +99,7 @@ def test_every_verb_has_an_example() -> None:
     assert {text.split()[0] for texts in SPELLINGS.values() for text in texts} == set(FAULT_VERBS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("read", READERS)
 def test_every_spelling_gives_the_same_value(read: Callable[[str], FaultAction]) -> None:
     for fault, texts in SPELLINGS.items():

@@ -85,6 +85,7 @@ def test_an_erlang_node_can_be_named_master() -> None:
     assert fault.nodes == ("master@host",)
 
 
+@pytest.mark.slow
 def test_master_is_the_node_that_leads_when_it_is_first_named(tmp_path: Path, monkeypatch) -> None:
     applied: list[tuple[str, bool]] = []
     apply_action = InteractiveSim.apply_action

@@ -44,6 +44,7 @@ async def test_dashboard_toggles_before_its_view_shows_the_fault(verb: str) -> N
         assert [await results.get(), await results.get()] == ["active", "ended"]
 
 
+@pytest.mark.slow
 def test_link_toggles(verb: str) -> None:
     link, session = parse_link(f"#do=0.1+{verb}+n2&do=0.2+{verb}+n2"), WatchSession()
     session.handle_command(Replay(SETUP, link.actions, START))
@@ -52,6 +53,7 @@ def test_link_toggles(verb: str) -> None:
     assert session.simulation.faults.active_episodes() == ()
 
 
+@pytest.mark.slow
 def test_inject_toggles(verb: str, tmp_path: Path) -> None:
     planned = [PlannedFault(SECOND // 4, f"{verb} n2"), PlannedFault(SECOND // 2, f"{verb} n2")]
     record_simulation(SETUP, tmp_path / "twice.rec", SECOND, planned, "masterless")
@@ -60,6 +62,7 @@ def test_inject_toggles(verb: str, tmp_path: Path) -> None:
     assert (kinds.count(FaultInjected), kinds.count(FaultHealed)) == (1, 1)
 
 
+@pytest.mark.slow
 async def test_cue_does_not_toggle(verb: str) -> None:
     backend = SimulatedBackend(1)
     await backend.prepare(ClusterSpec(nodes=3, rooms=0), fresh=True, progress=len)

@@ -9,6 +9,8 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pytest
+
 from cluster.lab.processes import CleanupProcess
 
 SLEEPER = [sys.executable, "-I", "-S", "-c", "import signal; signal.pause()"]
@@ -39,6 +41,7 @@ def close_and_reap(cleanup: CleanupProcess, process: subprocess.Popen[bytes]) ->
         return status.result()
 
 
+@pytest.mark.slow
 def test_registered_processes_and_directories_are_gone_after_the_lab_is_killed(
     tmp_path: Path,
 ) -> None:
@@ -68,6 +71,7 @@ def test_a_stopped_process_is_killed_too() -> None:
         assert close_and_reap(cleanup, sleeper) == -signal.SIGKILL
 
 
+@pytest.mark.slow
 def test_unregistered_process_is_not_killed() -> None:
     with subprocess.Popen(SLEEPER) as sleeper:
         cleanup = CleanupProcess()
@@ -78,6 +82,7 @@ def test_unregistered_process_is_not_killed() -> None:
         sleeper.kill()
 
 
+@pytest.mark.slow
 def test_ctrl_c_and_hangup_do_not_end_the_cleanup() -> None:
     with subprocess.Popen(SLEEPER) as sleeper:
         cleanup = CleanupProcess()

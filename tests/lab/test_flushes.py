@@ -36,6 +36,7 @@ def demo_lab(**options) -> Lab:
     return Demo(DemoOptions(**options), lambda _fact: None).lab
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("no_processes")
 @pytest.mark.parametrize(
     ("start", "skips_flush"),

@@ -136,6 +136,7 @@ async def test_extra_answers_get_keys_of_their_own() -> None:
     assert len(board.values) == 100
 
 
+@pytest.mark.slow
 async def test_failing_node_is_temporarily_avoided() -> None:
     board = Board()
     board.broken["n2"] = "refused"

@@ -34,6 +34,7 @@ def test_write_through_any_node_is_readable_through_every_node(kind: Architectur
         assert {cluster.get(name, f"k{number}") for name in FOUNDERS} == {f"v{number}"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_counters_and_deletes_work_in_every_architecture(kind: ArchitectureName) -> None:
     cluster = Mastered(kind)
@@ -52,6 +53,7 @@ def test_counters_and_deletes_work_in_every_architecture(kind: ArchitectureName)
     assert {cluster.get(name, "gone") for name in FOUNDERS} == {""}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS[:4])
 def test_client_quorum_is_rejected_if_the_architecture_fixes_it(
     kind: ArchitectureName,
@@ -61,6 +63,7 @@ def test_client_quorum_is_rejected_if_the_architecture_fixes_it(
     assert (answer.status, answer.error) == (400, "quorum fixed")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 9))
 def test_conditional_writes_under_majority_lose_no_increments(seed: int) -> None:
     cluster = Mastered("majority", seed)
@@ -102,6 +105,7 @@ def test_conditional_writes_under_majority_lose_no_increments(seed: int) -> None
     assert refused > 3
 
 
+@pytest.mark.slow
 def test_majority_creates_a_key_only_once_until_it_is_deleted() -> None:
     cluster = Mastered("majority")
 
@@ -121,6 +125,7 @@ def test_majority_creates_a_key_only_once_until_it_is_deleted() -> None:
 # --- single and primary --------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["single", "primary"])
 def test_cluster_rejects_all_requests_while_its_fixed_master_is_dead(
     kind: ArchitectureName,
@@ -163,6 +168,7 @@ def test_wording_of_a_write_rejected_because_the_master_is_dead() -> None:
     assert refused.detail == "not written: the master, n1, is marked as dead"
 
 
+@pytest.mark.slow
 def test_bounded_queue_rejects_the_overflow_and_serves_the_rest() -> None:
     cluster = Mastered("primary", queue_max=8)
     answers: list[Response | None] = []
@@ -192,6 +198,7 @@ def test_unbounded_queue_executes_requests_that_have_timed_out() -> None:
     assert cluster.get("n2", "k2999") == "v"
 
 
+@pytest.mark.slow
 def test_worker_death_moves_most_partitions() -> None:
     cluster = Mastered("primary")
     for number in range(40):
@@ -218,6 +225,7 @@ def test_worker_death_moves_most_partitions() -> None:
 # --- failover ------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_next_node_takes_over_from_a_dead_master_and_keeps_replicated_writes() -> None:
     cluster = Mastered("failover")
     assert cluster.put("n4", "k", "v") == "ok"
@@ -233,6 +241,7 @@ def test_next_node_takes_over_from_a_dead_master_and_keeps_replicated_writes() -
     assert not cluster.told(WritesDiscarded)
 
 
+@pytest.mark.slow
 def test_resumed_master_causes_the_writes_of_its_successor_to_be_discarded() -> None:
     cluster = Mastered("failover")
     cluster.world.pause("n1")
@@ -247,6 +256,7 @@ def test_resumed_master_causes_the_writes_of_its_successor_to_be_discarded() -> 
     assert [(f.node, f.payload.count, f.payload.master) for f in discarded] == [("n2", 10, "n1")]  # type: ignore[union-attr]
 
 
+@pytest.mark.slow
 def test_partition_creates_two_masters_and_healing_loses_the_writes_of_one() -> None:
     cluster = Mastered("failover")
     assert cluster.put("n1", "before", "v") == "ok"
@@ -264,6 +274,7 @@ def test_partition_creates_two_masters_and_healing_loses_the_writes_of_one() -> 
     assert len(ended) == 1
 
 
+@pytest.mark.slow
 def test_follower_that_missed_writes_resynchronizes_fully() -> None:
     cluster = Mastered("failover")
     network = cluster.world.network
@@ -274,6 +285,7 @@ def test_follower_that_missed_writes_resynchronizes_fully() -> None:
     assert cluster.until(lambda: cluster.copies("n4") == cluster.copies("n1"), 3)
 
 
+@pytest.mark.slow
 def test_paused_follower_does_not_take_over_when_it_resumes() -> None:
     cluster = Mastered("failover")
     cluster.world.pause("n2")
@@ -287,6 +299,7 @@ def test_paused_follower_does_not_take_over_when_it_resumes() -> None:
 # --- majority ------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_minority_side_rejects_writes_and_nothing_is_lost() -> None:
     cluster = Mastered("majority")
     assert cluster.masters() == ["n1"]
@@ -306,6 +319,7 @@ def test_minority_side_rejects_writes_and_nothing_is_lost() -> None:
     assert all(copy == copies[0] for copy in copies)
 
 
+@pytest.mark.slow
 def test_resumed_master_cannot_write_in_its_expired_term() -> None:
     cluster = Mastered("majority")
     answers: list[Response | None] = []
@@ -342,6 +356,7 @@ def test_followers_reject_and_report_a_write_from_an_old_term() -> None:
     pytest.fail("no seed let the old master write before it heard of its successor")
 
 
+@pytest.mark.slow
 def test_five_voters_tolerate_two_failures_but_not_three() -> None:
     cluster = Mastered("majority")
     assert cluster.put("n1", "k", "v") == "ok"
@@ -360,6 +375,7 @@ def test_five_voters_tolerate_two_failures_but_not_three() -> None:
     assert cluster.get("n1", "k") == "w"
 
 
+@pytest.mark.slow
 def test_next_master_resolves_a_partially_replicated_write_consistently() -> None:
     cluster = Mastered("majority")
     network = cluster.world.network
@@ -382,6 +398,7 @@ def test_next_master_resolves_a_partially_replicated_write_consistently() -> Non
     assert {cluster.get(name, "k") for name in running} == {first}
 
 
+@pytest.mark.slow
 def test_member_that_joined_later_replicates_all_data_but_has_no_vote() -> None:
     cluster = Mastered("majority")
     assert cluster.put("n2", "k", "v") == "ok"
@@ -395,6 +412,7 @@ def test_member_that_joined_later_replicates_all_data_but_has_no_vote() -> None:
     assert cluster.put("n6", "k", "x") == "no master"
 
 
+@pytest.mark.slow
 def test_wiped_voter_has_no_vote_until_it_has_caught_up() -> None:
     cluster = Mastered("majority")
     assert cluster.put("n2", "k", "v") == "ok"
@@ -438,6 +456,7 @@ def test_corrupt_record_is_never_read_as_absent_and_is_repaired(name: str) -> No
         assert cluster.until(lambda: len({str(cluster.copies(n)) for n in FOUNDERS}) == 1, 20)
 
 
+@pytest.mark.slow
 def test_returning_node_does_not_depose_the_master() -> None:
     cluster = Mastered("majority")
     cluster.cut("n5")
@@ -448,6 +467,7 @@ def test_returning_node_does_not_depose_the_master() -> None:
     assert cluster.rule("n5").term == cluster.rule("n1").term == 1
 
 
+@pytest.mark.slow
 def test_master_resigns_when_its_disk_is_full() -> None:
     cluster = Mastered("majority")
     cluster.world.host("n1").disk.full = True
@@ -458,6 +478,7 @@ def test_master_resigns_when_its_disk_is_full() -> None:
     assert cluster.put("n2", "k", "w") == "ok"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["failover", "majority"])
 def test_all_nodes_agree_on_one_master_and_report_it(kind: ArchitectureName) -> None:
     cluster = Mastered(kind)
@@ -469,6 +490,7 @@ def test_all_nodes_agree_on_one_master_and_report_it(kind: ArchitectureName) -> 
     assert [(f.node, f.payload.term) for f in began] == [("n1", 1)]  # type: ignore[union-attr]
 
 
+@pytest.mark.slow
 def test_terms_survive_a_restart_of_the_whole_cluster() -> None:
     cluster = Mastered("majority")
     assert cluster.put("n1", "k", "v") == "ok"

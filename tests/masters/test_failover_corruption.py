@@ -14,6 +14,8 @@ from tests.masters.failover_support import discard_counts, strict_status, write
 from tests.masters.small_cluster import FOUNDERS, Mastered
 from tests.procedures.simulated import run_with_json
 
+pytestmark = pytest.mark.slow
+
 BLOCKED = "!no quorum"
 
 

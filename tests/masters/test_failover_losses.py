@@ -45,6 +45,7 @@ def heal(cluster: Mastered) -> None:
     cluster.wait(5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "update",
     [CounterAdd(1), SetAdd(("a",)), RegisterSet("a"), MapUpdate("f", CounterAdd(1))],
@@ -60,6 +61,7 @@ def test_update_is_counted_although_the_remaining_master_updated_later(update: U
     assert strict_status(cluster)[0] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("first", "losing", "remaining", "expected"),
     [
@@ -83,6 +85,7 @@ def test_write_is_counted_unless_a_later_write_replaced_the_whole_value(
     assert discard_counts(cluster) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seen", "missed"),
     [([ADD], [ADD]), ([ADD], [DELETE, ADD]), ([ADD, DELETE], [ADD]), ([PUT], [PUT])],
@@ -111,6 +114,7 @@ def test_follower_that_was_down_during_a_failover_counts_nothing(
     assert discard_counts(cluster) == NOT_COUNTED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("term", [1, 9], ids=["lower-term", "higher-term"])
 def test_replicated_write_that_overtakes_the_copy_is_stored_and_counted(term: int) -> None:
     cluster = with_two_masters(PUT)

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.config import SECOND
 from cluster.masters.failover_terms import _TERM_KEY
 from cluster.messages import Heartbeat, HeartbeatAck
 from cluster.values.snapshot import FollowedMaster
 from tests.masters.small_cluster import Mastered
+
+pytestmark = pytest.mark.slow
 
 
 def stored_term(cluster: Mastered, name: str) -> int:

@@ -91,6 +91,7 @@ def test_only_the_first_founders_can_found_the_cluster(running: tuple[str, ...])
     assert cluster.voting("n3").required == ("n1", "n2")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("wiped", "holder"), [("n1", "n2"), ("n2", "n1")])
 def test_late_founder_and_wiped_disk_wait_for_the_holder(wiped: str, holder: str) -> None:
     cluster = ThreeVoters("n1", "n2")
@@ -104,6 +105,7 @@ def test_late_founder_and_wiped_disk_wait_for_the_holder(wiped: str, holder: str
     assert cluster.serves("k", "v")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wiped", [("n1", "n2"), ("n2", "n3")])
 def test_two_wiped_disks_need_the_operator(wiped: tuple[str, ...]) -> None:
     cluster = ThreeVoters(*THREE)
@@ -122,6 +124,7 @@ def test_two_wiped_disks_need_the_operator(wiped: tuple[str, ...]) -> None:
     assert cluster.serves("k", "v")
 
 
+@pytest.mark.slow
 def test_survivor_keeps_its_data_when_wiped_nodes_found_another_cluster() -> None:
     cluster = ThreeVoters(*THREE)
     assert cluster.put("n1", "k", "v") == "ok"

@@ -105,6 +105,7 @@ def cluster(request: pytest.FixtureRequest) -> SmallDisks:
     return cluster
 
 
+@pytest.mark.slow
 def test_delete_makes_room_for_a_recovered_write(cluster: SmallDisks) -> None:
     rule = cluster.rule("n3")
     assert cluster.get("n3", "a") == "old"
@@ -116,6 +117,7 @@ def test_delete_makes_room_for_a_recovered_write(cluster: SmallDisks) -> None:
     assert [cluster.get("n3", key) for key in "abc"] == ["", "old", "new"]
 
 
+@pytest.mark.slow
 def test_write_on_a_minority_is_not_revealed(cluster: SmallDisks) -> None:
     assert cluster.get("n3", "c") == "!no quorum"
     assert cluster.delete("c", unchanged=True) == "no quorum"
@@ -125,6 +127,7 @@ def test_write_on_a_minority_is_not_revealed(cluster: SmallDisks) -> None:
     assert cluster.get("n3", "c") == ""
 
 
+@pytest.mark.slow
 def test_deleted_recovered_write_does_not_return(cluster: SmallDisks) -> None:
     assert cluster.delete("c") == "ok"
     assert cluster.get("n3", "c") == ""
@@ -151,6 +154,7 @@ def test_plain_delete_removes_a_key_that_cannot_be_read() -> None:
         assert not client().get("KEY")
 
 
+@pytest.mark.slow
 def test_larger_disks_of_a_majority_suffice(cluster: SmallDisks) -> None:
     cluster.disks["n3"].capacity = 9
     cluster.wait(8)
@@ -164,6 +168,7 @@ def test_value_that_no_majority_can_store_is_not_attempted() -> None:
     assert b"d" not in cluster.copies("n1")
 
 
+@pytest.mark.slow
 def test_master_serves_a_committed_write_that_it_cannot_store() -> None:
     cluster = SmallDisks(2, 1, 2)
     assert cluster.put("n1", "c", "new") == "maybe written"
@@ -172,6 +177,7 @@ def test_master_serves_a_committed_write_that_it_cannot_store() -> None:
     assert b"b" in cluster.copies("n3")
 
 
+@pytest.mark.slow
 def test_master_that_lacks_a_recovered_write_lists_no_complete_keys() -> None:
     # n2 has no space for b, and is elected while all disks are full.
     cluster = SmallDisks(2, 1, 2)
@@ -212,6 +218,7 @@ def elect_n2_during_a_copy(cluster: SmallDisks) -> bool:
     return len(steps) == 2 and cluster.masters() == ["n2"]
 
 
+@pytest.mark.slow
 def test_late_page_does_not_hide_an_acknowledged_write_from_a_full_master() -> None:
     # n1 and n3 have acknowledged b. n2 has no space for it, so n2 keeps copying the master.
     clusters = (SmallDisks(2, 1, 2, seed=seed) for seed in range(1, 30))
@@ -224,6 +231,7 @@ def test_late_page_does_not_hide_an_acknowledged_write_from_a_full_master() -> N
     assert cluster.get("n3", "b") == "old"
 
 
+@pytest.mark.slow
 def test_acknowledged_write_survives_while_its_second_disk_is_absent() -> None:
     cluster = SmallDisks(2, 1, 2)
     assert any(cluster.restart("n1", "n2") == "n2" for _ in range(20))

@@ -103,6 +103,7 @@ def give(world: World, name: str, packet: Packet) -> None:
     world._deliver_input(host, PacketReceived(packet, host.address, 100))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize("kind", ["single", "primary", "failover", "majority", "masterless"])
 def test_random_master_messages_never_crash_a_node(kind: ArchitectureName, seed: int) -> None:

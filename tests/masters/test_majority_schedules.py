@@ -116,6 +116,7 @@ def recover_without_a_majority(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Majority, "_advance_recovery", advance_alone)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 9))
 @pytest.mark.parametrize(
     ("schedule", "plant_bug", "wrong_answer"),

@@ -122,6 +122,7 @@ def counters_of_two_origins(old: str, new: str, next_master: str = "n2") -> Mast
     return cluster
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("old", "new"), [("0.6", "0.6"), ("0.5", "0.6"), ("0.6", "0.5")])
 def test_typed_values_keep_the_updates_of_both_origins(old: str, new: str) -> None:
     def update_all(amount: int, element: str) -> None:
@@ -150,6 +151,7 @@ def test_typed_values_keep_the_updates_of_both_origins(old: str, new: str) -> No
     assert discarded_keys(cluster) == 0
 
 
+@pytest.mark.slow
 def test_colliding_writer_ids_keep_the_older_origin_and_report_the_keys() -> None:
     cluster = counters_of_two_origins("0.5", "0.5")
     start_the_rest(cluster)
@@ -157,6 +159,7 @@ def test_colliding_writer_ids_keep_the_older_origin_and_report_the_keys() -> Non
     assert discarded_keys(cluster) == len(COUNTERS)
 
 
+@pytest.mark.slow
 def test_equal_updates_under_a_colliding_writer_id_are_reported() -> None:
     with writer_ids_of("0.5"):
         cluster = Mastered("failover")
@@ -186,6 +189,7 @@ def content(cluster: Mastered, node: str, key: str) -> object:
     return cluster.get(node, key) if typed is None else typed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("master", ["n1", "n2"])
 @pytest.mark.parametrize(
     ("pairs", "survivor", "is_reported"),
@@ -250,6 +254,7 @@ def test_repeated_merge_reports_a_discarded_write_once(
         )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("new", ["plain", "deletion", "lww"])
 def test_typed_value_that_the_merged_follower_had_missed_is_reported(new: str) -> None:
     cluster = Mastered("failover")
@@ -266,6 +271,7 @@ def test_typed_value_that_the_merged_follower_had_missed_is_reported(new: str) -
     assert discarded_keys(cluster) == 1
 
 
+@pytest.mark.slow
 def test_deletion_after_a_merge_removes_a_typed_value_without_a_report() -> None:
     cluster = counters_of_two_origins("0.6", "0.6")
     start_the_rest(cluster)
@@ -274,6 +280,7 @@ def test_deletion_after_a_merge_removes_a_typed_value_without_a_report() -> None
     assert (settled_value(cluster, COUNTERS[0]), discarded_keys(cluster)) == (None, 0)
 
 
+@pytest.mark.slow
 def test_updates_that_the_merged_follower_had_missed_are_reported() -> None:
     cluster = Mastered("failover")
     update(cluster, "n1", "k", CounterAdd(40))
@@ -288,6 +295,7 @@ def test_updates_that_the_merged_follower_had_missed_are_reported() -> None:
     assert (settled_value(cluster, "k"), discarded_keys(cluster)) == (41, 1)
 
 
+@pytest.mark.slow
 def test_update_that_is_repeated_after_the_merge_counts_once() -> None:
     cluster = Mastered("failover")
     for number in range(30):

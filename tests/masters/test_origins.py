@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 
 from cluster.facts import Fact
 from cluster.inputs import AcceptLossCommand, SnapshotQuery
@@ -53,6 +54,7 @@ def loss_subcodes(cluster: Mastered) -> set[str]:
     return {each.subcode for each in findings if each.code in ("data-lost", "writes-discarded")}
 
 
+@pytest.mark.slow
 def test_wiped_master_that_wrote_and_restarted_keeps_the_writes_of_both_disks() -> None:
     cluster = stopped_cluster()
     serve_alone_with_empty_disk(cluster, "n1")
@@ -63,6 +65,7 @@ def test_wiped_master_that_wrote_and_restarted_keeps_the_writes_of_both_disks() 
     assert_all_nodes_have_all_writes(cluster)
 
 
+@pytest.mark.slow
 def test_follower_of_a_wiped_master_does_not_erase_the_data_either() -> None:
     cluster = stopped_cluster()
     serve_alone_with_empty_disk(cluster, "n1")
@@ -76,6 +79,7 @@ def test_follower_of_a_wiped_master_does_not_erase_the_data_either() -> None:
     assert_all_nodes_have_all_writes(cluster)
 
 
+@pytest.mark.slow
 def test_recorded_loss_ends_when_the_master_has_merged_the_earlier_data() -> None:
     cluster = Mastered("failover")
     assert cluster.put("n1", "old", "old") == "ok"
@@ -100,6 +104,7 @@ def test_recorded_loss_ends_when_the_master_has_merged_the_earlier_data() -> Non
     assert_all_nodes_have_all_writes(cluster)
 
 
+@pytest.mark.slow
 def test_data_of_an_earlier_release_is_not_erased() -> None:
     cluster = stopped_cluster()
     for name in FOUNDERS:
@@ -110,6 +115,7 @@ def test_data_of_an_earlier_release_is_not_erased() -> None:
     assert_all_nodes_have_all_writes(cluster)
 
 
+@pytest.mark.slow
 def test_writes_discarded_after_a_split_are_reported_until_the_loss_is_accepted() -> None:
     cluster = Mastered("failover")
     cluster.cut("n1", "n2")

@@ -94,6 +94,7 @@ def test_unbounded_queue_does_not_drain_faster_after_clients_time_out() -> None:
     assert 0.8 * served < middle - after < 1.2 * served
 
 
+@pytest.mark.slow
 def test_timed_out_requests_are_still_executed() -> None:
     world = cluster(queue_max=0, data=DataConfig(operation_timeout_us=300_000))
     asked = put(world, "n2", 300)

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.masters.three_voters import THREE, ThreeVoters
 
 
+@pytest.mark.slow
 def test_voter_that_once_left_merges_no_older_write_into_its_record() -> None:
     cluster = ThreeVoters(*THREE)
     world = cluster.world

@@ -28,6 +28,7 @@ def restore_n2_after_write(*, probe_seconds: float = 0, seed: int = 1) -> ThreeV
     return cluster
 
 
+@pytest.mark.slow
 def test_declared_restore_has_no_vote_until_it_has_caught_up() -> None:
     cluster = restore_n2_after_write()
     cluster.world.kill(N1)
@@ -72,6 +73,7 @@ def test_election_reads_a_slow_holder_that_has_restarted(seed: int) -> None:
     assert cluster.serves("k", "v")
 
 
+@pytest.mark.slow
 def test_restored_voter_cannot_keep_a_master_in_office() -> None:
     """A node that was restored from a backup may have forgotten that it voted for a newer master.
     Its acknowledgements therefore must not count toward the old master's majority.
@@ -84,6 +86,7 @@ def test_restored_voter_cannot_keep_a_master_in_office() -> None:
     assert cluster.voting(N2).role == "restored"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restored", [False, True])
 def test_whole_cluster_restarts_from_backups_of_different_ages(restored: bool) -> None:
     cluster = ThreeVoters(*THREE)

@@ -7,6 +7,8 @@ import pytest
 from cluster.masters.majority import Election
 from tests.masters.small_cluster import Mastered
 
+pytestmark = pytest.mark.slow
+
 
 def test_wiped_master_recovers_from_a_majority_of_other_nodes(
     monkeypatch: pytest.MonkeyPatch,

@@ -150,6 +150,7 @@ def test_clone_never_displaces_its_original_on_more_seeds(seed: int) -> None:
         check_series(kind, age, shares_address, seed)
 
 
+@pytest.mark.slow
 def test_rejected_voter_cannot_elect_a_master_that_lacks_a_write() -> None:
     cluster = ClonedCluster("majority", "current", shares_address=False, name="n2")
     assert cluster.masters() == ["n1"]

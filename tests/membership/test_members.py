@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -22,6 +23,7 @@ claims = st.builds(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(claims, max_size=40))
 def test_incremental_lists_match_a_full_recomputation(changes: list[Claim]) -> None:
     roster = MemberTable(claim("n1"))
@@ -40,6 +42,7 @@ def test_incremental_lists_match_a_full_recomputation(changes: list[Claim]) -> N
         assert roster.all_records() == tuple(held[n] for n in sorted(held))
 
 
+@pytest.mark.slow
 @given(st.lists(claims, max_size=20), st.lists(claims, max_size=20))
 def test_digests_are_equal_exactly_when_the_tables_are_equal(
     a: list[Claim], b: list[Claim]
@@ -73,6 +76,7 @@ def test_reused_address_stays_with_its_new_owner() -> None:
     assert roster.name_by_address(successor.gossip) == "n3"
 
 
+@pytest.mark.slow
 @given(st.lists(claims, min_size=1, max_size=30), st.integers(0, PACKET_BYTES_MAX))
 def test_rumours_fit_the_packet_and_the_least_sent_go_first(news: list[Claim], room: int) -> None:
     rumours = GossipQueue(2)

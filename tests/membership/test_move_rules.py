@@ -117,6 +117,7 @@ def test_process_is_not_admitted_if_its_disk_is_forgotten_during_its_check():
     assert not any(each.admits for each in node.messages(PushPull))
 
 
+@pytest.mark.slow
 def test_every_series_of_events_follows_the_rules_of_the_check():
     """Only a response to a challenge passes, and a response of the original revokes the challenge."""
     for events in product(Event, repeat=6):

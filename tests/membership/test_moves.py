@@ -50,6 +50,7 @@ def assert_only_the_copy_exits(world: World, copy: Host, kind: str = "older-copy
     assert copy.halted.kind == kind
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [(), ("n2",), ("n1", "n2", "n3")])
 def test_older_copy_exits_and_names_the_running_node(seeds: tuple[str, ...]) -> None:
     world, backup = cluster_with_backup_of_n2()
@@ -59,6 +60,7 @@ def test_older_copy_exits_and_names_the_running_node(seeds: tuple[str, ...]) -> 
     assert world.host("n2").address in copy.halted.reason
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [(), PEERS, ("n2",)])
 def test_current_copy_exits_and_can_start_after_the_node_has_stopped(
     seeds: tuple[str, ...],
@@ -76,6 +78,7 @@ def test_current_copy_exits_and_can_start_after_the_node_has_stopped(
     assert world.run_until(lambda: peers_see(world, copy), 50 * MS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("advertises", ["n1", "n2", "n3"])
 @pytest.mark.parametrize("is_current", [False, True])
 def test_copy_that_advertises_a_running_node_stops_no_node(
@@ -89,6 +92,7 @@ def test_copy_that_advertises_a_running_node_stops_no_node(
     assert [world.host(name).halted for name in PEERS] == [None, None]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("original", ["n1", "n2", "n3"])
 def test_older_copy_at_the_address_of_a_paused_original_exits(original: str) -> None:
     """The order of the addresses decides whether the peers' connections reach the copy."""
@@ -106,6 +110,7 @@ def test_older_copy_at_the_address_of_a_paused_original_exits(original: str) -> 
     assert copy.halted.kind == "older-copy"
 
 
+@pytest.mark.slow
 def test_peer_that_missed_a_restart_does_not_admit_the_copy_that_it_rejects() -> None:
     world, backup = cluster_with_backup_of_n2()
     world.kill("n2")
@@ -120,6 +125,7 @@ def test_peer_that_missed_a_restart_does_not_admit_the_copy_that_it_rejects() ->
     assert_only_the_copy_exits(world, copy)
 
 
+@pytest.mark.slow
 def test_write_that_only_a_copy_has_stored_is_not_acknowledged() -> None:
     """n3 sends to n2's address on the connection that the copy has opened."""
     world, _ = cluster_with_backup_of_n2()
@@ -134,6 +140,7 @@ def test_write_that_only_a_copy_has_stored_is_not_acknowledged() -> None:
     assert responses == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("silent", [False, True])
 def test_restart_at_the_same_address_is_admitted_without_waiting(silent: bool) -> None:
     world, _ = cluster_with_backup_of_n2()
@@ -161,6 +168,7 @@ def test_only_node_of_a_cluster_rejects_its_own_current_copy() -> None:
     assert copy.halted.kind == "name-taken"
 
 
+@pytest.mark.slow
 def test_admitted_copy_is_not_stopped_by_an_original_that_resumes() -> None:
     world, _ = cluster_with_backup_of_n2()
     world.run(world.now + 3 * SECOND)
@@ -174,6 +182,7 @@ def test_admitted_copy_is_not_stopped_by_an_original_that_resumes() -> None:
     assert world.host("n2").halted is not None
 
 
+@pytest.mark.slow
 def test_delayed_response_of_a_stopped_node_does_not_prevent_its_move() -> None:
     world, _ = cluster_with_backup_of_n2()
     peer, n2 = SimulatedCluster(world).node("n1"), NodeId("n2")
@@ -188,6 +197,7 @@ def test_delayed_response_of_a_stopped_node_does_not_prevent_its_move() -> None:
     assert world.run_until(lambda: peers_see(world, moved), MOVE_CHECK_US)
 
 
+@pytest.mark.slow
 def test_peers_that_have_restarted_ask_the_running_node_for_its_count() -> None:
     world, backup = cluster_with_backup_of_n2()
     world.pause("n2")
@@ -199,6 +209,7 @@ def test_peers_that_have_restarted_ask_the_running_node_for_its_count() -> None:
     assert_only_the_copy_exits(world, copy)
 
 
+@pytest.mark.slow
 def test_copy_that_has_accepted_more_writes_does_not_stop_the_running_node() -> None:
     world, backup = cluster_with_backup_of_n2()
     copy = world.host("n2-copy")
@@ -229,6 +240,7 @@ def test_only_node_of_a_cluster_rejects_its_own_older_copy() -> None:
     assert copy.halted.kind == "older-copy"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("silent", "within_us"), [(False, 50 * MS), (True, MOVE_CHECK_US + 50 * MS)]
 )
@@ -257,6 +269,7 @@ def test_schedule_rejects_copies_and_detects_an_unchecked_one(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_schedule_detects_a_current_copy_that_is_admitted(monkeypatch: pytest.MonkeyPatch) -> None:
     """With this seed, the original commits nothing between the copy and its check."""
     options = options_from_seed(19, "copies", 4 * SECOND)

@@ -59,6 +59,7 @@ def suspects(world: World) -> set[str]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_possible_data_loss_is_reported_when_a_quorum_returns_with_new_disks() -> None:
     world = written()
     assert not suspects(world), "a new cluster has lost nothing"
@@ -139,6 +140,7 @@ def test_draining_and_undraining_clears_the_data_loss_warning() -> None:
     assert not suspects(world)
 
 
+@pytest.mark.slow
 def test_disk_restored_from_a_backup_is_rejected_and_resurrects_no_data() -> None:
     world = written(3)
     here = world.hosts[NodeId("n2")]

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.config import DEMO, SECOND
 from cluster.messages import PutRequest
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.simulator import World
 
 
+@pytest.mark.slow
 def test_older_copy_is_detected_after_it_has_accepted_writes_in_isolation() -> None:
     world = World(1, DEMO)
     SimulatedCluster(world).start_initial_nodes(3)

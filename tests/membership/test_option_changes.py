@@ -45,6 +45,7 @@ def replace_keys(world: World, exists: dict[bytes, bool]) -> None:
     world.run(0.1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("last", ["masterless", "two-replicas", "primary", "single"])
 @pytest.mark.parametrize("middle", ["two-replicas", "primary", "single"])
 def test_node_that_regains_partitions_does_not_serve_its_old_copies(middle, last) -> None:
@@ -67,6 +68,7 @@ def rejected(request: pytest.FixtureRequest) -> World:
     return world
 
 
+@pytest.mark.slow
 def test_rejected_joiners_do_not_take_over_while_the_founder_is_down(rejected: World) -> None:
     rejected.kill("n1")
     start(rejected, JOINERS, "n2", "n3")
@@ -82,6 +84,7 @@ def test_founder_can_adopt_the_options_of_rejected_joiners(rejected: World) -> N
     assert not out_of_service(rejected)
 
 
+@pytest.mark.slow
 def test_corrected_joiners_can_later_change_the_options(rejected: World) -> None:
     start(rejected, None, "n2", "n3")
     rejected.run(3)
@@ -91,6 +94,7 @@ def test_corrected_joiners_can_later_change_the_options(rejected: World) -> None
     assert not out_of_service(rejected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("crashes", [0, 1])
 def test_corrected_joiner_counts_as_no_replica_until_it_has_the_data(crashes: int) -> None:
     world = formed(3, with_slow_repair("masterless"))

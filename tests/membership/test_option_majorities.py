@@ -19,6 +19,8 @@ from tests.membership.reconfigured import (
 )
 from tests.world import World
 
+pytestmark = pytest.mark.slow
+
 FIVE = ("n1", "n2", "n3", "n4", "n5")
 SINGLE, PROMOTED = options("single", ("n1",)), options("single", ("n2",))
 

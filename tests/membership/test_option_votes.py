@@ -55,6 +55,7 @@ def assert_kept_out(world: World, *names: str, seconds: float = 3) -> None:
     assert out_of_service(world) == blamed_by_status(world) == set(names)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["n3", "n4"], ids=["restarted", "joining"])
 @pytest.mark.parametrize(
     ("right", "wrong", "option"),
@@ -124,6 +125,7 @@ def test_client_tries_another_node() -> None:
         assert simulation.client("n1").get("key").value == b"value"
 
 
+@pytest.mark.slow
 def test_wrong_majority_stays_out_even_after_the_right_node_fails() -> None:
     world = formed(3, FAILOVER)
     start(world, MASTERLESS, "n2", "n3")
@@ -133,6 +135,7 @@ def test_wrong_majority_stays_out_even_after_the_right_node_fails() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("names", [("n1",), ("n2", "n3")], ids=["first", "majority"])
 @pytest.mark.parametrize(
     ("right", "wrong"), [pair for pair in permutations(ARCHITECTURES, 2) if pair[1] != "failover"]
@@ -201,6 +204,7 @@ def test_stored_term_stands_in_for_a_missing_record() -> None:
     assert_kept_out(world, "n2", "n3", seconds=1)
 
 
+@pytest.mark.slow
 def test_serving_node_without_a_record_wins_until_a_third_node_arrives() -> None:
     world = formed(3, MASTERLESS)
     stop_all(world, erase_records=True)
@@ -249,6 +253,7 @@ def test_cluster_adopts_the_options_with_which_all_nodes_restart(is_rolling) -> 
         assert all(is_written(world, name) for name in ALL)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["single", "primary"])
 def test_replaced_master_yields_to_a_single_node_that_knows_its_successor(kind) -> None:
     world = formed(3, ARCHITECTURES[kind])
@@ -262,6 +267,7 @@ def test_replaced_master_yields_to_a_single_node_that_knows_its_successor(kind) 
     assert_kept_out(world, "n1", seconds=1)
 
 
+@pytest.mark.slow
 def test_node_that_missed_a_change_yields_to_one_peer_and_remembers_it() -> None:
     world = formed(3, MASTERLESS)
     stop_all(world)
@@ -274,6 +280,7 @@ def test_node_that_missed_a_change_yields_to_one_peer_and_remembers_it() -> None
     assert_kept_out(world, "n3", seconds=0.5)
 
 
+@pytest.mark.slow
 def test_forwarded_write_skips_wrong_replicas_without_delay() -> None:
     world = formed(5, MASTERLESS)
     start(world, PRIMARY, "n4", "n5")

@@ -84,6 +84,7 @@ class TwoClusters:
         }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [*MERGING, "majority"])
 def test_cluster_with_writes_stays_separate_and_both_sides_report_it(kind) -> None:
     two = TwoClusters(kind)
@@ -96,6 +97,7 @@ def test_cluster_with_writes_stays_separate_and_both_sides_report_it(kind) -> No
     assert two.reported(*NAMES) == {"same-members"}
 
 
+@pytest.mark.slow
 def test_empty_cluster_returns_to_the_survivor() -> None:
     two = TwoClusters()
     two.resume_leftover()
@@ -104,6 +106,7 @@ def test_empty_cluster_returns_to_the_survivor() -> None:
     assert not two.reported(*NAMES)
 
 
+@pytest.mark.slow
 def test_empty_node_does_not_return_while_an_unreachable_peer_has_writes() -> None:
     two = TwoClusters()
     others = (NodeId("n2"), NodeId("n3"))
@@ -118,6 +121,7 @@ def test_empty_node_does_not_return_while_an_unreachable_peer_has_writes() -> No
     assert two.readable(OLD_KEYS + NEW_KEYS) == set(NEW_KEYS)
 
 
+@pytest.mark.slow
 def test_node_without_keys_does_not_return_if_a_peer_has_writes() -> None:
     two = TwoClusters("primary")
     two.write(NEW_KEYS[:1])
@@ -141,6 +145,7 @@ def test_cluster_that_has_deleted_all_its_keys_stays_separate_after_a_restart() 
     assert two.cluster_ids(*REPLACED).isdisjoint(two.cluster_ids(LEFTOVER))
 
 
+@pytest.mark.slow
 def test_report_outlasts_the_other_node_and_a_restart_until_the_loss_is_accepted() -> None:
     two = TwoClusters()
     two.write(NEW_KEYS)
@@ -155,6 +160,7 @@ def test_report_outlasts_the_other_node_and_a_restart_until_the_loss_is_accepted
     assert two.stored_keys(LEFTOVER) == two.old_keys_on_leftover
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", MERGING)
 @pytest.mark.parametrize(("node", "target"), [("n1", LEFTOVER), (LEFTOVER, "n1")])
 def test_join_command_keeps_the_data_of_both_clusters(kind, node, target) -> None:
@@ -168,6 +174,7 @@ def test_join_command_keeps_the_data_of_both_clusters(kind, node, target) -> Non
     assert not two.reported(*NAMES)
 
 
+@pytest.mark.slow
 def test_majority_cluster_returns_to_the_old_data_with_copies_of_the_new_keys() -> None:
     two = TwoClusters("majority")
     two.write(NEW_KEYS)
@@ -186,6 +193,7 @@ def test_majority_cluster_returns_to_the_old_data_with_copies_of_the_new_keys() 
     assert not two.reported(*NAMES)
 
 
+@pytest.mark.slow
 def test_second_founding_of_a_majority_cluster_is_reported_after_the_survivor_halts() -> None:
     two = TwoClusters("majority")
     two.world.kill(LEFTOVER)
@@ -201,6 +209,7 @@ def test_second_founding_of_a_majority_cluster_is_reported_after_the_survivor_ha
     assert two.reported(*REPLACED) == {"founded-twice"}
 
 
+@pytest.mark.slow
 def test_running_founder_of_another_cluster_is_not_reported_as_unstarted() -> None:
     two = TwoClusters("majority")
     two.run(8)
@@ -210,6 +219,7 @@ def test_running_founder_of_another_cluster_is_not_reported_as_unstarted() -> No
     assert {alarm.subcode for alarm in two.health(*REPLACED).alarms} == {"same-members"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["masterless", "failover"])
 def test_advice_to_give_up_the_other_cluster_ends_in_one_cluster(kind) -> None:
     two = TwoClusters(kind)
@@ -230,6 +240,7 @@ def test_advice_to_give_up_the_other_cluster_ends_in_one_cluster(kind) -> None:
     assert not two.reported(*NAMES)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_single_poll_does_not_say_how_long_two_masters_have_existed() -> None:
     two = TwoClusters("failover")

@@ -144,6 +144,7 @@ def test_restarted_node_contacts_a_bounded_number_of_known_members() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize(
     "sides", [(("n1",), ("n2", "n3", "n4", "n5")), (("n1", "n2"), ("n3", "n4"), ("n5",))]

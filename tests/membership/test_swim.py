@@ -221,12 +221,14 @@ def test_ping_to_a_suspect_carries_the_suspicion() -> None:
 # --- whole clusters ------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_five_nodes_that_join_through_one_seed_agree_within_a_second() -> None:
     world = World(5)
     assert world.until(world.agreed, 5, "one view") <= 1.0
     assert len(world.node("n5").placement.ring.members) == 5
 
 
+@pytest.mark.slow
 def test_two_clusters_merge_through_any_member() -> None:
     world = World(2)
     world.start("n3")
@@ -267,6 +269,7 @@ def test_two_second_pause_is_tolerated_and_a_hang_is_dead_within_five_seconds(se
     assert world.until(lambda: world.all_see("n2", ALIVE), 6, "back") <= 1.0
 
 
+@pytest.mark.slow
 def test_restarted_node_gets_a_later_epoch() -> None:
     world = World(5)
     world.until(world.agreed, 5)
@@ -278,6 +281,7 @@ def test_restarted_node_gets_a_later_epoch() -> None:
     assert world.node("n1").members.claims[NodeId("n3")].epoch > first
 
 
+@pytest.mark.slow
 def test_a_graceful_leave_is_seen_as_left_and_never_as_failed() -> None:
     world = World(5)
     world.until(world.agreed, 5)

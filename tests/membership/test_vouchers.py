@@ -60,6 +60,7 @@ def values(world: World, at: str, key: bytes) -> set[bytes | None]:
     return {sibling.value for sibling in world.call(at, GetRequest(key)).versions.siblings}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds_apart", [0.1, 5, 30])
 def test_lost_nodes_that_return_together_exit(seconds_apart: float) -> None:
     world = formed(3)
@@ -79,6 +80,7 @@ def test_lost_nodes_that_return_together_exit(seconds_apart: float) -> None:
     assert b"milk" not in values(world, "n1", b"cart")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarted", [("n3",), ("n2", "n3")])
 def test_peer_that_the_minority_still_lists_vouches(restarted: tuple[str, ...]) -> None:
     world = formed(3)
@@ -88,6 +90,7 @@ def test_peer_that_the_minority_still_lists_vouches(restarted: tuple[str, ...]) 
     assert exits_after_healing(world) == {}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_forgotten_peer_that_never_stopped_vouches(seed: int) -> None:
     world = formed(5, seed)
@@ -101,6 +104,7 @@ def test_forgotten_peer_that_never_stopped_vouches(seed: int) -> None:
     assert exits_after_healing(world) == forgotten("n3", "n4", "n5")
 
 
+@pytest.mark.slow
 def test_old_process_does_not_vouch_under_a_name_that_was_reused() -> None:
     world = formed(3)
     kill(world, "n2", "n3")
@@ -122,6 +126,7 @@ def test_old_process_does_not_vouch_under_a_name_that_was_reused() -> None:
     assert world.hosts[NodeId("n2")].running
 
 
+@pytest.mark.slow
 def test_empty_replacement_does_not_vouch() -> None:
     world = formed(3)
     kill(world, "n2", "n3")
@@ -139,6 +144,7 @@ def test_empty_replacement_does_not_vouch() -> None:
     assert exits_after_healing(world) == forgotten("n3")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "exits"), [("majority", ()), ("failover", ("n4",))])
 def test_voucher_helps_no_node_that_could_become_master(
     kind: ArchitectureName, exits: tuple[str, ...]
@@ -150,6 +156,7 @@ def test_voucher_helps_no_node_that_could_become_master(
     assert exits_after_healing(world) == forgotten(*exits)
 
 
+@pytest.mark.slow
 def test_lost_non_voters_that_outnumber_the_founders_exit() -> None:
     added = ("n4", "n5", "n6", "n7")
     world = formed(7, config=replace(DEMO, architecture=ArchitectureConfig("majority", FOUNDERS)))

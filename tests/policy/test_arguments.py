@@ -2,10 +2,11 @@
 
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
-from tests.policy.renew import ROOT
+ROOT = Path(__file__).parents[2]
 
 
 @pytest.mark.slow

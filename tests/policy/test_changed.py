@@ -59,6 +59,8 @@ def test_every_module_that_the_comparison_of_outputs_imports_selects_it() -> Non
         assert any(map(OUTPUT_COMPARISON.is_relative_to, selected)), module
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 @pytest.mark.skipif(not shutil.which("flock"), reason="CI's scripts need util-linux")
 @pytest.mark.parametrize(("pytest_status", "status"), [(0, 0), (1, 1), (2, 1), (5, 0)])
@@ -83,6 +85,8 @@ def test_script_fails_if_a_test_fails(tmp_path: Path, pytest_status: int, status
     assert result.returncode == status
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 def test_changes_include_commits_edits_new_files_and_old_names(tmp_path: Path) -> None:
     def git(*words: str) -> None:

@@ -6,6 +6,8 @@ import builtins
 import re
 from pathlib import Path
 
+import pytest
+
 from masterless import PACKAGES
 
 ROOT = Path(__file__).parents[2]
@@ -13,6 +15,7 @@ DOCSTRING = re.compile(r'""".*?"""', re.DOTALL)
 EXCEPTION = re.compile(r"\b[A-Z]\w+(?:Error|Exception)\b")
 
 
+@pytest.mark.slow
 def test_docstrings_name_only_exceptions_that_the_code_has() -> None:
     paths = [path for name in PACKAGES for path in (ROOT / name).rglob("*.py")]
     known = set(dir(builtins))

@@ -1,5 +1,6 @@
 """No files import each other in a circle, so that each module can be read and changed on its own."""
 
+import pytest
 from grimp import build_graph
 
 from masterless import PACKAGES
@@ -26,6 +27,7 @@ def test_cycles_are_found():
     assert find_cycles({"a": {"b"}, "b": {"c"}, "c": {"a", "d"}, "d": set()}) == [["a", "b", "c"]]
 
 
+@pytest.mark.slow
 def test_no_files_import_each_other_in_a_circle():
     """The graph includes imports inside functions and imports for type checking."""
     graph = build_graph(*PACKAGES, cache_dir=None)

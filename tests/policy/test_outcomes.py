@@ -125,6 +125,7 @@ def run_pytest(project: Path, file: str, source: str, *options: str) -> Run:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("workers", ["0", "1"])
 def test_only_a_setup_error_gets_a_second_attempt(workers: str, tmp_path: Path) -> None:
     run = run_pytest(tmp_path, "test_flaky.py", FLAKY_TESTS, "--reruns=1", "-n", workers)
@@ -159,6 +160,7 @@ def test_skip_fails_unless_it_is_allowed(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_skipped_file_fails(tmp_path: Path) -> None:
     (tmp_path / "test_other.py").write_text("def test_other(): pass")
     source = "import pytest\npytest.importorskip('missing_driver')"
@@ -174,6 +176,7 @@ def test_allowed_skip_names_an_existing_test(test: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_only_later_seeds_are_left_to_the_sweep(tmp_path: Path) -> None:
     source = """
 import pytest

@@ -36,6 +36,8 @@ def run_script(script: str, *arguments: str) -> subprocess.CompletedProcess[str]
     )
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_failed_stage_fails_the_run_and_hides_no_other_stage() -> None:
     result = run_script(STAGES)
     assert result.returncode == 1
@@ -54,6 +56,8 @@ def test_named_stage_receives_the_arguments_for_pytest() -> None:
     assert re.findall(r"ran .*", result.stdout) == ["ran first -k ring"]
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_every_stage_is_listed_with_its_time() -> None:
     stages = run_script('. .ci/full-stages.sh; echo "${steps[*]}"').stdout.split()
     listed = subprocess.check_output([ROOT / ".ci/full", "--list"], text=True)

@@ -74,6 +74,7 @@ def prose(page: Path) -> str:
     return re.sub(r"^```.*?^```", "", page.read_text(), flags=re.DOTALL | re.MULTILINE)
 
 
+@pytest.mark.slow
 def test_no_file_names_a_machine_or_a_registry() -> None:
     found = [
         f"{path.relative_to(ROOT)}:{number}: {line.strip()[:80]}"
@@ -84,11 +85,13 @@ def test_no_file_names_a_machine_or_a_registry() -> None:
     assert found == []
 
 
+@pytest.mark.slow
 def test_top_level_contains_only_the_allowed_entries() -> None:
     top = {path.relative_to(ROOT).parts[0] for path in files()}
     assert top - TOP_LEVEL == set()
 
 
+@pytest.mark.slow
 def test_markdown_links_point_to_existing_files() -> None:
     pages = [path for path in files() if path.suffix == ".md"]
     links = [
@@ -103,6 +106,7 @@ def test_markdown_links_point_to_existing_files() -> None:
     ] == []
 
 
+@pytest.mark.slow
 def test_markdown_anchors_point_to_existing_headings() -> None:
     def headings(page: Path) -> set[str]:
         found = re.findall(r"^#+ (.+)$", prose(page), re.MULTILINE)
@@ -122,6 +126,7 @@ def test_markdown_anchors_point_to_existing_headings() -> None:
     ] == []
 
 
+@pytest.mark.slow
 def test_every_module_has_a_docstring() -> None:
     mute = [
         str(path.relative_to(ROOT))

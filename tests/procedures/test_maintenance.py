@@ -25,6 +25,7 @@ def await_push_pulls(nodes: Deployment) -> None:
     nodes.sleep(1.25 * PROFILES[nodes.setup.profile].membership.push_pull_period_us / SECOND)
 
 
+@pytest.mark.slow
 @runs_on(*THREE_NODES, *ONE_NODE)
 def test_stop_a_node_in_each_way(nodes: Deployment) -> None:
     last = nodes.names[-1]
@@ -51,6 +52,7 @@ def test_leave_that_would_end_the_service_is_refused(nodes: Deployment) -> None:
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(*FIXED_MASTER)
 def test_stop_each_node_under_a_fixed_master(nodes: Deployment) -> None:
     for name in nodes.names:
@@ -74,6 +76,7 @@ def test_all_nodes_stop_under_a_fixed_master(nodes: Deployment, order: str) -> N
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(MASTERLESS, MAJORITY)
 def test_check_what_depends_on_a_node(nodes: Deployment) -> None:
     assert nodes.status("n1", "--without", "n2,n3") == 1
@@ -83,6 +86,7 @@ def test_check_what_depends_on_a_node(nodes: Deployment) -> None:
     nodes.check("n1", "n3")
 
 
+@pytest.mark.slow
 @runs_on(*THREE_NODES, *ONE_NODE)
 def test_restart_nodes_without_downtime(nodes: Deployment) -> None:
     for name in nodes.names:
@@ -94,6 +98,7 @@ def test_restart_nodes_without_downtime(nodes: Deployment) -> None:
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(*THREE_NODES, *ONE_NODE)
 def test_add_a_node(nodes: Deployment) -> None:
     nodes.isolate("n4")
@@ -105,6 +110,7 @@ def test_add_a_node(nodes: Deployment) -> None:
     nodes.check(*nodes.names, "n4")
 
 
+@pytest.mark.slow
 @runs_on(MASTERLESS)
 def test_drain_a_node_and_undo_it(nodes: Deployment) -> None:
     plan = ("plan", nodes.address("n1"), "--drain", "n3")
@@ -117,6 +123,7 @@ def test_drain_a_node_and_undo_it(nodes: Deployment) -> None:
         nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(MASTERLESS._replace(size=4))
 def test_drain_warns_only_if_too_few_nodes_remain(
     nodes: Deployment, capsys: pytest.CaptureFixture[str]
@@ -130,6 +137,7 @@ def test_drain_warns_only_if_too_few_nodes_remain(
         nodes.wait()
 
 
+@pytest.mark.slow
 @runs_on(MASTERLESS)
 def test_cancel_and_resume_a_transfer(nodes: Deployment) -> None:
     nodes.kill("n3")
@@ -147,6 +155,7 @@ def test_cancel_and_resume_a_transfer(nodes: Deployment) -> None:
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(MASTERLESS)
 def test_forget_a_node_and_reuse_its_name(nodes: Deployment) -> None:
     nodes.kill("n3")
@@ -163,6 +172,7 @@ def test_forget_a_node_and_reuse_its_name(nodes: Deployment) -> None:
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(FAILOVER, MAJORITY)
 def test_forget_an_added_node_under_a_master(
     nodes: Deployment, capsys: pytest.CaptureFixture[str]
@@ -190,6 +200,7 @@ def test_forget_an_added_node_under_a_master(
     nodes.check(*nodes.names, "n4")
 
 
+@pytest.mark.slow
 @runs_on(FAILOVER)
 def test_forgotten_node_returns_as_a_master(nodes: Deployment) -> None:
     """The name `a4` sorts first, so the founders would discard their writes to follow a member."""
@@ -210,6 +221,7 @@ def test_forgotten_node_returns_as_a_master(nodes: Deployment) -> None:
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(MASTERLESS)
 def test_minority_that_forgot_the_majority_restarts_empty(nodes: Deployment) -> None:
     nodes.isolate("n3")
@@ -226,6 +238,7 @@ def test_minority_that_forgot_the_majority_restarts_empty(nodes: Deployment) -> 
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(MASTERLESS)
 def test_recover_a_forgotten_majority_that_has_exited(nodes: Deployment) -> None:
     nodes.isolate("n3")
@@ -246,6 +259,7 @@ def test_recover_a_forgotten_majority_that_has_exited(nodes: Deployment) -> None
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(*THREE_NODES)
 def test_replace_each_disk(nodes: Deployment) -> None:
     for name in nodes.names:
@@ -258,6 +272,7 @@ def test_replace_each_disk(nodes: Deployment) -> None:
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(*THREE_NODES)
 def test_replace_a_running_node_from_another_host(nodes: Deployment) -> None:
     nodes.start("n4", options="--name n3")
@@ -289,6 +304,7 @@ def give_up_keys_that_are_only_on(nodes: Deployment, host: str) -> None:
                 del nodes.expected[key]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("peers_restart", [False, True])
 @runs_on(ONE_REPLICA)
 def test_old_disk_returns_after_its_replacement_has_left(
@@ -308,6 +324,7 @@ def test_old_disk_returns_after_its_replacement_has_left(
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(ONE_REPLICA)
 def test_accept_the_loss_of_a_replaced_disk(nodes: Deployment) -> None:
     give_up_keys_that_are_only_on(nodes, "n2")
@@ -348,6 +365,7 @@ def restore_the_backup(nodes: Deployment, *, is_rolling: bool = False) -> None:
     nodes.wait()
 
 
+@pytest.mark.slow
 @runs_on(*THREE_NODES, *ONE_NODE)
 def test_restore_a_rolling_backup(nodes: Deployment) -> None:
     nodes.wait()
@@ -364,6 +382,7 @@ def test_restore_a_rolling_backup(nodes: Deployment) -> None:
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(*reversed(THREE_NODES), *ONE_NODE)
 def test_restore_a_backup_of_a_stopped_cluster(nodes: Deployment) -> None:
     nodes.wait()
@@ -379,6 +398,7 @@ def test_restore_a_backup_of_a_stopped_cluster(nodes: Deployment) -> None:
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(*THREE_NODES)
 def test_single_restored_node_exits_and_restarts_empty(nodes: Deployment) -> None:
     nodes.make_outdated_backup("n3")
@@ -392,6 +412,7 @@ def test_single_restored_node_exits_and_restarts_empty(nodes: Deployment) -> Non
     nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(*ONE_NODE, *THREE_NODES)
 def test_keep_a_marked_data_directory(nodes: Deployment) -> None:
     last = nodes.names[-1]

@@ -10,6 +10,8 @@ from cluster.client.errors import ClientError
 from tests.procedures.cases import MAJORITY, ONE_VOTER, runs_on
 from tests.procedures.deployment import HOSTS, Deployment
 
+pytestmark = pytest.mark.slow
+
 
 def role(nodes: Deployment, host: str) -> str:
     return nodes.snapshot(host)["voting"]["role"]

@@ -12,6 +12,8 @@ from tests.procedures.deployment import Setup
 from tests.procedures.simulated import SimulatedDeployment, run_with_json
 from tests.search.status import is_other_cluster_reported
 
+pytestmark = pytest.mark.slow
+
 
 def two_clusters() -> SimulatedDeployment:
     """Return four nodes that list each other, but first ran as two pairs."""

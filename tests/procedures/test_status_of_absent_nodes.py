@@ -36,6 +36,7 @@ def view_of(nodes: SimulatedDeployment) -> ViewAndTime:
         return cluster_view(nodes.address(nodes.running()[0]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [3, 5])
 def test_founder_that_has_left_counts_as_a_failed_voter(size: int) -> None:
     nodes = serving("majority", size)
@@ -57,6 +58,7 @@ def test_founder_that_has_left_counts_as_a_failed_voter(size: int) -> None:
     nodes.check()
 
 
+@pytest.mark.slow
 def test_node_without_a_vote_can_leave_a_majority_cluster() -> None:
     nodes = serving("majority")
     nodes.start("n4")
@@ -74,6 +76,7 @@ def test_wait_does_not_take_an_absent_founder_for_one_without_a_vote() -> None:
     assert reason_to_delay_restart(*view_of(nodes)) == "Founder n3 is not in the cluster."
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ["primary", "single"])
 def test_fixed_master_that_has_left_is_named_once_and_must_start(architecture: str) -> None:
     nodes = serving(architecture)
@@ -97,6 +100,7 @@ def check_that_no_sentence_repeats(view: ClusterView, now: int) -> None:
         assert len(set(sentences)) == len(sentences), line.full_text
 
 
+@pytest.mark.slow
 def test_worker_that_has_not_returned_is_reported_once() -> None:
     nodes = serving("primary", profile="demo")
     nodes.kill(*nodes.names)
@@ -110,6 +114,7 @@ def test_worker_that_has_not_returned_is_reported_once() -> None:
     assert max(reminders) == 1
 
 
+@pytest.mark.slow
 def test_findings_that_shorten_to_the_same_sentence_are_shown_once() -> None:
     cluster = DrillCluster(Schedule((), 4, config=LAN, seed=147))
     cluster.do("fill", "n4")
@@ -121,6 +126,7 @@ def test_findings_that_shorten_to_the_same_sentence_are_shown_once() -> None:
         check_that_no_sentence_repeats(view, cluster.now)
 
 
+@pytest.mark.slow
 def test_node_that_has_left_is_no_longer_restarting() -> None:
     nodes = serving("masterless", size=4)
     for _ in range(4):
@@ -139,6 +145,7 @@ def test_node_that_has_left_is_no_longer_restarting() -> None:
     assert not advice_steps(view, now)
 
 
+@pytest.mark.slow
 def test_preview_of_forget_wraps_between_words(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -9,6 +9,7 @@ from tests.procedures.deployment import Setup
 from tests.procedures.simulated import SimulatedDeployment
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("architecture", "departure"),
     [

@@ -33,6 +33,7 @@ async def nothing_lost(on: Stage) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.smoke
 async def test_killed_node_loses_no_acknowledged_answer_and_the_cluster_converges() -> None:
     async with stage() as on:
         await on.lab.kill(N4)
@@ -75,6 +76,7 @@ async def test_a_node_that_leaves_is_seen_as_left_and_never_as_failed() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.smoke
 async def test_a_partition_heals_without_losing_an_acknowledged_answer() -> None:
     async with stage() as on:
         await on.lab.links.partition((NodeId("n1"), N2))

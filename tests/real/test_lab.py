@@ -57,6 +57,7 @@ async def rig() -> AsyncGenerator[Rig]:
 
 
 @pytest.mark.slow
+@pytest.mark.smoke
 async def test_undo_restarts_a_killed_node_with_the_same_identity(rig: Rig) -> None:
     slot = rig.lab.nodes.get(N2)
     before = rig.lab.nodes.process(N2).ready

@@ -112,6 +112,8 @@ def test_copy_has_no_vote_until_it_has_caught_up(voters: Voters, tmp_path: Path)
     wait_until(lambda: voters.nodes["n3"].get("/kv/k") == (200, b"v"))
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_restored_requires_the_majority_architecture(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "cluster", "--json-errors", "--restored", "--name", "n1"]
     result = subprocess.run(

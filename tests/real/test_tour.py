@@ -42,6 +42,7 @@ def test_tour_stops_when_its_pipe_closes(tmp_path: Path) -> None:
     assert not list(tmp_path.glob("masterless/clusters/*"))
 
 
+@pytest.mark.smoke
 def test_tour_shows_a_whole_recovery(tmp_path: Path) -> None:
     log = tmp_path / "log"
     with start(tmp_path, "demo", "--tour", "--log", str(log)) as tour:

@@ -26,6 +26,8 @@ from cluster.values.versions import Record, Versions, has_value
 from tests.rooms.room_calls import Show, request
 from tests.world import World
 
+pytestmark = pytest.mark.slow
+
 ROOM = "friday"
 KEY = room_key(ROOM)
 CLOSE = RoomRequest(ROOM, "close")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from copy import copy
 
+import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, Config
@@ -38,6 +39,7 @@ def end_stall(world: World) -> None:
         host.disk.full = False
 
 
+@pytest.mark.slow
 def test_repeat_is_not_applied_to_the_inherited_state() -> None:
     show, home = with_heir_room()
     write_id = derive_write_id("answer")
@@ -52,6 +54,7 @@ def test_repeat_is_not_applied_to_the_inherited_state() -> None:
     assert show.scores(home, ROOM) == {"ada": 10}
 
 
+@pytest.mark.slow
 def test_state_follows_the_home_during_a_restart() -> None:
     show, home = with_heir_room()
     show.answer(home, ROOM, "ada")
@@ -65,6 +68,7 @@ def test_state_follows_the_home_during_a_restart() -> None:
     assert show.scores(home, ROOM) == {"ada": 10}
 
 
+@pytest.mark.slow
 def test_node_leaves_only_after_the_restart_and_the_handoff() -> None:
     show, home = with_heir_room()
     show.answer(home, ROOM, "ada")
@@ -77,6 +81,7 @@ def test_node_leaves_only_after_the_restart_and_the_handoff() -> None:
     assert show.scores(show.world.live()[0].name, ROOM) == {"ada": 10}
 
 
+@pytest.mark.slow
 def test_large_state_survives_a_write_of_the_record() -> None:
     show, home = with_heir_room(replace(DEMO, rooms=replace(DEMO.rooms, state_bytes_max=10)))
     show.answer(home, ROOM, "ada")
@@ -87,6 +92,7 @@ def test_large_state_survives_a_write_of_the_record() -> None:
     assert show.scores(home, ROOM) == {"ada": 10}
 
 
+@pytest.mark.slow
 def test_handoff_ends_a_quarantine() -> None:
     show, home = with_heir_room()
     world = show.world

@@ -24,6 +24,7 @@ def show() -> Show:
     return Show(world)
 
 
+@pytest.mark.slow
 def test_a_question_still_closes_after_its_node_was_paused(show: Show) -> None:
     show.open("n1", "room-7")
     show.say("n1", "room-7", {"ask": {**QUESTION, "number": 2, "closes_ms": 1_900}})
@@ -35,6 +36,7 @@ def test_a_question_still_closes_after_its_node_was_paused(show: Show) -> None:
     assert show.say("n1", "room-7", {"scores": {}})["question"]["open"] is False
 
 
+@pytest.mark.slow
 def test_heir_keeps_the_state_of_a_process_that_crashes_during_a_record_read(
     show: Show,
 ) -> None:
@@ -65,6 +67,7 @@ def test_casts_during_a_move_are_acknowledged(show: Show) -> None:
     assert show.say("n1", "room-7", {"scores": {}})["cheers"] == len(asked)
 
 
+@pytest.mark.slow
 def test_resent_handoff_does_not_revive_a_closed_room(show: Show) -> None:
     show.open("n1", "room-7")
     home = show.runner("room-7")
@@ -84,6 +87,7 @@ def test_resent_handoff_does_not_revive_a_closed_room(show: Show) -> None:
     assert show.refused(requester, "room-7", {"scores": {}}).status == 404
 
 
+@pytest.mark.slow
 def test_room_reopened_after_an_indeterminate_close_survives_its_node() -> None:
     world = World(5, config=WRITE_ALL)
     world.until(world.agreed, 5, "a ring")
@@ -107,6 +111,7 @@ def test_room_reopened_after_an_indeterminate_close_survives_its_node() -> None:
     assert show.say(near, "room-7", {"scores": {}}, again=True)["scores"] == {}
 
 
+@pytest.mark.slow
 def test_room_abandoned_by_its_supervisor_during_a_write_stays_closed(show: Show) -> None:
     show.open("n1", "room-7")
     home = show.runner("room-7")

@@ -18,6 +18,7 @@ from tests.world import World
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_isolated_node_survives_thousands_of_pending_claims() -> None:
     # Let the node start only one room at a time. Each failed start then triggers the next start,
     # which must not overflow the stack.
@@ -38,6 +39,7 @@ def test_isolated_node_survives_thousands_of_pending_claims() -> None:
     assert {r.status for r in refused} <= {503, 504}
 
 
+@pytest.mark.slow
 def test_room_whose_owners_are_all_down_is_not_reported_as_missing() -> None:
     world = World(5)
     world.until(world.agreed, 5, "a ring")

@@ -292,6 +292,7 @@ def test_corrupt_checkpoint_is_rejected_or_restores_a_valid_quiz(
         assert QUIZ.restored(QUIZ.checkpoint(restored)) == restored
 
 
+@pytest.mark.slow
 def test_full_room_fits_the_state_size_limit_after_ten_moves() -> None:
     state = opened()
     players = [f"player-{i:04}".ljust(16, "x") for i in range(PLAYERS_MAX)]

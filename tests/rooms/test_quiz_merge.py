@@ -10,6 +10,7 @@ import json
 from functools import reduce
 from itertools import permutations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import Struct
@@ -95,6 +96,7 @@ def play(history: list[tuple[int, str, object]]) -> Played:
     return played
 
 
+@pytest.mark.slow
 @given(histories)
 def test_merging_diverged_quizzes_is_commutative_associative_and_idempotent(
     history: list[tuple[int, str, object]],
@@ -110,6 +112,7 @@ def test_merging_diverged_quizzes_is_commutative_associative_and_idempotent(
         assert QUIZ.merge(outcomes[0], state) == outcomes[0]
 
 
+@pytest.mark.slow
 @given(histories)
 def test_merged_quiz_counts_every_answer_point_and_cheer_once(
     history: list[tuple[int, str, object]],
@@ -122,6 +125,7 @@ def test_merged_quiz_counts_every_answer_point_and_cheer_once(
     assert sum(played.points.values()) == 10 * whole.correct_answer_count()
 
 
+@pytest.mark.slow
 @given(histories)
 def test_quiz_round_trips_through_a_checkpoint(
     history: list[tuple[int, str, object]],
@@ -131,6 +135,7 @@ def test_quiz_round_trips_through_a_checkpoint(
         assert len(state.answered) <= REMEMBERED_QUESTIONS
 
 
+@pytest.mark.slow
 @given(histories)
 def test_merge_prefers_the_higher_question_and_closed_over_open(
     history: list[tuple[int, str, object]],

@@ -33,6 +33,7 @@ def shown(world: World) -> Show:
     return Show(world)
 
 
+@pytest.mark.slow
 def test_room_starts_even_if_its_open_request_has_timed_out() -> None:
     # Found by `sim --faults partitions --seed 12 --rooms 20`: the request that opened the room has
     # timed out, and is no longer in the room's mailbox.
@@ -48,6 +49,7 @@ def test_room_starts_even_if_its_open_request_has_timed_out() -> None:
     show.world.until(lambda: show.settled("room-7"), 20, "it serves")
 
 
+@pytest.mark.slow
 def test_room_keeps_serving_after_a_failed_close() -> None:
     # Found by `sim --faults partitions --seed 8 --rooms 12`: a client closes the room while
     # too few replicas are reachable to save the room's state.
@@ -65,6 +67,7 @@ def test_room_keeps_serving_after_a_failed_close() -> None:
     assert [process.status for _, process in found] in ([], ["serving"])
 
 
+@pytest.mark.slow
 def test_room_moves_even_if_its_last_checkpoint_had_no_quorum() -> None:
     # Found by `sim --faults partitions --seed 9 --rooms 12`: a room must be able to move to
     # another node even if the last attempt to save its state failed.
@@ -86,6 +89,7 @@ def test_room_moves_even_if_its_last_checkpoint_had_no_quorum() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_state_handed_over_during_a_name_claim_is_kept() -> None:
     # Found by `sim --faults kills --seed 8 --rooms 12`: the previous host has already received an
     # acknowledgement for the state that it transferred, so that state must not be lost.
@@ -134,6 +138,7 @@ def test_checkpoint_does_not_overwrite_unread_state_of_another_process() -> None
     assert len(scores) == 60
 
 
+@pytest.mark.slow
 def test_state_of_an_older_process_is_merged_when_it_appears() -> None:
     show = shown(World(5))
     show.open("n1", "room-7")
@@ -143,6 +148,7 @@ def test_state_of_an_older_process_is_merged_when_it_appears() -> None:
     assert show.scores("n1", "room-7") == {"ada": 10, "eve": 10}
 
 
+@pytest.mark.slow
 def test_new_token_exceeds_the_token_that_the_caller_has_seen() -> None:
     # Found by `sim --faults partitions --seed 111 --rooms 16`: a client has seen a fencing
     # token that is stored only on unreachable replicas.
@@ -157,6 +163,7 @@ def test_new_token_exceeds_the_token_that_the_caller_has_seen() -> None:
     assert show.token("room-7") > seen
 
 
+@pytest.mark.slow
 def test_resent_call_is_indeterminate_if_only_one_attempt_was_rejected() -> None:
     # Found by `sim --faults hell --seed 19 --rooms 20 --for 20s`: the room's node is paused. When it
     # resumes, it executes the first attempt of a call, and rejects the second because the room's

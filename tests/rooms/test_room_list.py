@@ -83,6 +83,7 @@ def test_room_list_reports_unreachable_nodes_only_during_a_partition() -> None:
     assert (roll.silent, roll.unasked, roll.removed) == ((), (), ())
 
 
+@pytest.mark.slow
 def test_removed_members_are_listed_separately_from_dead_members() -> None:
     world = World(4, 2)
     world.until(world.agreed, 5, "a ring")
@@ -97,6 +98,7 @@ def test_removed_members_are_listed_separately_from_dead_members() -> None:
     assert (roll.unasked, roll.removed) == ((), ("n4",))
 
 
+@pytest.mark.slow
 def test_isolated_node_reports_its_rooms_as_blocked_until_it_reconnects() -> None:
     world = World(4, 3)
     world.until(world.agreed, 5, "a ring")

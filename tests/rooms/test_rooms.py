@@ -20,6 +20,8 @@ from cluster.values.rooms import room_key
 from tests.rooms.room_calls import Show
 from tests.world import World
 
+pytestmark = pytest.mark.slow
+
 ROOMS = [f"room-{i}" for i in range(12)]
 
 

@@ -4,6 +4,7 @@ room's state.
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -97,6 +98,7 @@ def otp(times: list[int], intensity: int, period: int) -> list[bool]:
     return ended
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.tuples(st.integers(0, 2 * SECOND), st.sampled_from("abc")), max_size=60),
     st.integers(1, 4),
@@ -133,6 +135,7 @@ def _nth(level_1: list[bool], number: int) -> int:
     return [index for index, up in enumerate(level_1) if up][number]
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.tuples(st.integers(0, SECOND // 2), st.sampled_from(["poison", "a", "b", "c"])),

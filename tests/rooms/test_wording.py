@@ -109,6 +109,7 @@ def refusal_messages() -> Iterator[str]:
     yield show.refused(survivor, "room-7", {"scores": {}}).detail
 
 
+@pytest.mark.slow
 def test_room_messages(tmp_path: Path) -> None:
     messages = [*json_room_messages(), *quiz_messages(), *refusal_messages()]
     messages = [re.sub(r"\d+(?=\D+test_wording\.py)", "N", message) for message in messages]

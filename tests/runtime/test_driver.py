@@ -151,6 +151,7 @@ async def test_timers_fire_in_order_once_and_never_early(tmp_path: Path) -> None
         assert all(late >= 0 for _, late in fired)
 
 
+@pytest.mark.slow
 async def test_cancelled_timers_do_not_accumulate(tmp_path: Path) -> None:
     async with running_driver(tmp_path, lambda _event, _now: []) as driver:
         timers = driver._timers

@@ -122,6 +122,7 @@ def test_data_path_that_is_a_file_prints_one_line_and_exits_with_1(
     assert start_failure(options, 1, capsys).error == "not-a-directory"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("arguments", [[], ["--name", "n1"], ["--name", "n1", "--bogus"]])
 def test_missing_arguments_print_one_line_and_exit_with_2(arguments: list[str]) -> None:
     done = subprocess.run(
@@ -187,6 +188,8 @@ def test_guarded_node_exits_when_stdin_closes(
     assert ready["window"] in began
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 @pytest.mark.wording
 def test_wording_of_the_first_and_last_log_lines(

@@ -18,6 +18,7 @@ SEEDS_MAX = 3_000
 """Number of seeds within which the search must find a planted bug."""
 
 
+@pytest.mark.slow
 def test_every_rule_has_a_planted_bug() -> None:
     folder = Path(__file__).parent
     for architecture in ARCHITECTURES:
@@ -28,6 +29,7 @@ def test_every_rule_has_a_planted_bug() -> None:
     assert shared_rules <= {bug.finding for bug in BUGS.values()}
 
 
+@pytest.mark.slow
 def test_every_planted_bug_applies_to_the_source() -> None:
     for bug in BUGS.values():
         with planted(bug):
@@ -43,6 +45,7 @@ def test_search_finds_a_planted_bug(bug: Bug) -> None:
         assert any(finding is not None and finding.kind == bug.finding for finding in findings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ARCHITECTURES)
 def test_plan_with_all_its_faults_repeats_the_history(architecture: str) -> None:
     search = Search(architecture)
@@ -54,6 +57,7 @@ def test_plan_with_all_its_faults_repeats_the_history(architecture: str) -> None
     assert repeat.world.state_digest() == history.world.state_digest()
 
 
+@pytest.mark.slow
 def test_failure_prints_a_command_that_replays_it(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["majority", "--seeds", "1"]) == 0
     with planted(BUGS["read-uses-old-round"]):

@@ -10,6 +10,8 @@ from cluster.sim.cluster import NotReachedError, SimulatedCluster
 from cluster.sim.hosts import Host
 from cluster.sim.simulator import World
 
+pytestmark = pytest.mark.slow
+
 
 def _cluster(world: World, size: int = 3) -> SimulatedCluster:
     cluster = SimulatedCluster(world)

@@ -15,6 +15,8 @@ from cluster.sim.options import FaultProfile, options_from_seed
 from tests.sim import planted
 from tests.sim.trials import run_trial
 
+pytestmark = pytest.mark.long
+
 LASTING_US = 15 * SECOND
 SEEDS_MAX = 200
 """Number of seeds within which each bug must be detected."""

@@ -13,6 +13,8 @@ from cluster.sim.options import options_from_seed
 from cluster.sim.trial import Trial
 from cluster.store.misplaced import MisplacedCopies
 
+pytestmark = pytest.mark.slow
+
 
 def trial_with_writes_on_former_owners() -> Trial:
     options = options_from_seed(1, "calm", SECOND, 6, rooms=0)

@@ -23,6 +23,7 @@ from tests.sim.trials import run_trial
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
+@pytest.mark.slow
 def test_delivered_hint_is_eventually_deleted_after_a_full_disk() -> None:
     # From `sim --faults disks --seed 1`: a delivered hint must be deleted from the disk as well as
     # from memory.
@@ -43,6 +44,7 @@ def test_delivered_hint_is_eventually_deleted_after_a_full_disk() -> None:
     assert [host.name for host in keepers if host.disk.durable.hints] == []
 
 
+@pytest.mark.slow
 def test_write_is_not_acknowledged_empty_when_the_hint_store_is_full() -> None:
     # Found by `sim --faults disks --seed 12`. The first fallback node has no space for hints, so it
     # rejects the write before the value is assigned a version. The next fallback node must not
@@ -73,6 +75,7 @@ def test_write_is_not_acknowledged_empty_when_the_hint_store_is_full() -> None:
     assert acknowledged
 
 
+@pytest.mark.slow
 def test_node_that_left_rejoins_the_ring_when_restarted_on_its_old_disk() -> None:
     # Found by `sim --faults hell --seed 109`. After a node has left, the ring that is saved on its
     # disk no longer lists that node.
@@ -86,6 +89,7 @@ def test_node_that_left_rejoins_the_ring_when_restarted_on_its_old_disk() -> Non
     assert world.run_until(lambda: agreed(world), 10 * SECOND)
 
 
+@pytest.mark.slow
 def test_two_empty_fallback_nodes_do_not_make_a_key_absent() -> None:
     # Found by `sim --faults hell --seed 5`. All replicas have the key but respond slowly, so
     # fallback nodes without the key respond first.
@@ -103,6 +107,7 @@ def test_two_empty_fallback_nodes_do_not_make_a_key_absent() -> None:
     assert [sibling.value for sibling in answer.versions.siblings] == [b"v"]
 
 
+@pytest.mark.slow
 def test_hint_for_a_member_that_has_left_goes_to_the_current_owners() -> None:
     # Found by `sim --faults hell --seed 21`. A write that was routed with an outdated ring stores a
     # hint for a node that has already left.
@@ -128,6 +133,7 @@ def test_hint_for_a_member_that_has_left_goes_to_the_current_owners() -> None:
         assert world.hosts[owner].disk.record(partition, b"late") == record, owner
 
 
+@pytest.mark.slow
 def test_undrained_node_is_not_awaited_as_a_draining_transfer_source() -> None:
     # Found by `sim --faults hell --seed 11`. A node must not keep requesting a partition from a
     # source node whose drain was cancelled.
@@ -148,6 +154,7 @@ def test_undrained_node_is_not_awaited_as_a_draining_transfer_source() -> None:
     assert choice.is_complete(transfer)
 
 
+@pytest.mark.slow
 def test_response_to_an_earlier_epoch_does_not_match_a_current_request() -> None:
     # Found by `sim --faults hell --seed 246`. A response to a request from before the coordinator's
     # restart arrives late, and has the same request number as a new read of another key.
@@ -181,6 +188,7 @@ def test_response_to_an_earlier_epoch_does_not_match_a_current_request() -> None
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_incident_closes_for_a_node_whose_leave_message_was_lost() -> None:
     # A partition drops the leave message, so the node is declared dead and never returns.
     result = run_trial(options_from_seed(342, "hell", 60 * SECOND))
@@ -188,6 +196,7 @@ def test_incident_closes_for_a_node_whose_leave_message_was_lost() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [450, 486])
 def test_replica_that_returns_late_in_a_read_does_not_count_as_queried(seed: int) -> None:
     # Two replicas have the write. One doesn't respond, and the other becomes reachable again just
@@ -204,6 +213,7 @@ def test_repeat_that_is_delayed_inside_the_cluster_is_not_applied_again(seed: in
     assert result.broken is None, result.broken.message
 
 
+@pytest.mark.slow
 def test_node_forgotten_before_it_learns_its_cluster_identity_is_notified() -> None:
     # Found by `sim --faults lost --seed 22`. A new node dies before it has learned its cluster's
     # ID, so it accepts messages only from the cluster of its seed nodes. It must still learn that

@@ -16,6 +16,7 @@ MAJORITY_SEED = 863
 """A seed in which a survivor is running while the other founders create a second cluster."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [FAILOVER_SEED, PRIMARY_SEED, MAJORITY_SEED, 3, 4, 5])
 def test_surviving_writes_are_kept_or_their_loss_is_reported(number: int) -> None:
     results = run_seed(number).results
@@ -30,6 +31,7 @@ def test_further_seeds_keep_or_report_all_surviving_writes(first: int) -> None:
     assert sum(trial.results["kept"] for trial in trials) > 0
 
 
+@pytest.mark.slow
 def test_schedule_detects_an_empty_master_that_erases_its_followers(monkeypatch) -> None:
     monkeypatch.setattr(DataOrigins, "try_begin_copy", lambda _self, _origins: True)
     monkeypatch.setattr("cluster.masters.failover.loses_writes", lambda *_records, **_flags: False)
@@ -38,6 +40,7 @@ def test_schedule_detects_an_empty_master_that_erases_its_followers(monkeypatch)
     assert caught.value.code == "write-lost"
 
 
+@pytest.mark.slow
 def test_schedule_detects_an_unreported_second_cluster(monkeypatch) -> None:
     monkeypatch.setattr(OtherClusters, "record", lambda *_arguments: None)
     with pytest.raises(InvariantBrokenError) as caught:

@@ -30,6 +30,7 @@ def test_convergence_formula_matches_the_figures_published_by_serf(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("members", [30, 100])
 def test_gossip_converges_within_the_time_that_serf_predicts(members: int) -> None:
     runs = [run[0] for seed in range(3) for run in spread_s(members, seed, (0.9999,), 3)]
@@ -37,6 +38,7 @@ def test_gossip_converges_within_the_time_that_serf_predicts(members: int) -> No
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_death_is_first_detected_after_about_e_over_e_minus_one_periods() -> None:
     waits = [w for seed in range(8) for w in periods_to_suspicion(24, seed, 4)]
     assert mean(waits) == pytest.approx(e / (e - 1), abs=0.4), waits
@@ -51,6 +53,7 @@ def test_load_per_member_does_not_grow_with_the_cluster() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_lifeguard_has_fewer_false_positives_than_swim() -> None:
     stress = Stress(24, 10, 16_384 * MS, 1 * MS, 120)
     tried = ("SWIM", "LHA-Suspicion", "Lifeguard")
@@ -65,6 +68,7 @@ def test_lifeguard_has_fewer_false_positives_than_swim() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_fully_paused_members_cause_no_false_positives_at_healthy_observers() -> None:
     stress = Stress(24, 10, 16_384 * MS, 1 * MS, 120, "stopped")
     found = accusations(stress, lifeguard("SWIM"), 1)

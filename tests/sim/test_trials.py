@@ -21,6 +21,7 @@ ROOMS = 12
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     "faults", [name for name in get_args(FaultProfile) if name not in ("voters", "restarts")]
 )
@@ -63,6 +64,7 @@ def test_reported_failure_links_its_issue_and_has_a_distinct_schedule() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_long_partition_runs_the_same_rooms_on_both_sides() -> None:
     # Check that the partition really creates duplicate room processes. If it didn't, the other
     # tests could pass without ever merging two processes.

@@ -29,6 +29,7 @@ def run_seed(seed: int) -> TrialResult:
     return run_trial(options_from_seed(seed, "voters", LASTING_US))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 34, *range(2, 11)])
 def test_no_invariant_is_violated(seed: int) -> None:
     result = run_seed(seed)
@@ -89,6 +90,7 @@ def decline_at_once(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(MasterWrites, "_decline", respond)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scenario", "plant", "codes"),
     [

@@ -36,6 +36,7 @@ RESPONSES = [
 """Commands for one session, in order, and the text of each response."""
 
 
+@pytest.mark.slow
 def test_wording_of_manual_faults() -> None:
     session = WatchSession(Setup(1, 3))
     session.simulation.world.run(START + SECOND)

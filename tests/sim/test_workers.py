@@ -59,6 +59,7 @@ def die(code: int) -> int:
     raise SystemExit(code)
 
 
+@pytest.mark.slow
 def test_worker_reports_progress_before_its_response() -> None:
     worker, messages = WorkerProcess[Sum, int](f"{HERE}:add", int), list[str]()
     try:
@@ -71,6 +72,7 @@ def test_worker_reports_progress_before_its_response() -> None:
         worker.stop()
 
 
+@pytest.mark.slow
 def test_class_based_worker_keeps_state_between_requests() -> None:
     worker = WorkerProcess[int, int](f"{HERE}:Total", int)
     try:
@@ -79,6 +81,7 @@ def test_class_based_worker_keeps_state_between_requests() -> None:
         worker.stop()
 
 
+@pytest.mark.slow
 def test_worker_death_raises_an_error() -> None:
     worker = WorkerProcess[int, int](f"{HERE}:die", int)
     try:
@@ -96,6 +99,7 @@ def test_a_pool_answers_every_request_of_every_queue() -> None:
     assert dict(found)[2] == 3, "one worker played the first queue"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("busy", [True, False])
 def test_worker_exits_with_its_parent_even_when_busy(busy: bool) -> None:
     command = [sys.executable, "-c", f"{SERVE}('{HERE}:sleep')"]

@@ -69,6 +69,7 @@ def a_stormy_minute(seed: int) -> str:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_equal_seeds_give_equal_runs_under_any_hash_seed() -> None:
     reported = [
         subprocess.run(
@@ -85,6 +86,7 @@ def test_equal_seeds_give_equal_runs_under_any_hash_seed() -> None:
     assert reported[0] != a_stormy_minute(12)
 
 
+@pytest.mark.slow
 def test_acknowledged_write_survives_a_crash() -> None:
     world = formed(3, seed=1)
     assert isinstance(asked(world, "n1", PutRequest(b"k", b"v")), WriteResponse)
@@ -98,6 +100,7 @@ def test_acknowledged_write_survives_a_crash() -> None:
     assert [s.value for s in answer.versions.siblings] == [b"v"]
 
 
+@pytest.mark.slow
 def test_killed_node_is_declared_dead_but_a_two_second_pause_is_tolerated() -> None:
     world = formed(5, seed=2)
     world.pause("n2")
@@ -114,6 +117,7 @@ def sees_everywhere(world: World, subject: NodeId, state: MemberState) -> bool:
     return all(node.members.state(subject) is state for node in nodes)
 
 
+@pytest.mark.slow
 def test_cut_link_drops_packets_and_connection_refusals() -> None:
     world = formed(3, seed=3)
     world.network.partition((N1,), (N2, N3))
@@ -152,6 +156,7 @@ def test_crash_loses_uncommitted_writes() -> None:
     assert disk.load(0, b"b") is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("silent", [False, True])
 def test_vanished_machine_is_detected_later_than_a_crashed_process(silent: bool) -> None:
     world = formed(3, 1)

@@ -110,6 +110,7 @@ def test_every_leaf_is_one_range_of_positions(leaves: int) -> None:
             )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_incrementally_updated_tree_equals_a_rebuilt_tree(seed: int) -> None:
     """A rebuilt tree matches the incremental tree, even if writes arrive during the rebuild."""
@@ -134,6 +135,7 @@ def test_incrementally_updated_tree_equals_a_rebuilt_tree(seed: int) -> None:
     assert any(roots)
 
 
+@pytest.mark.slow
 def test_trees_are_built_in_bounded_pages_at_boot_before_any_comparison(world: World) -> None:
     fill(world, 200, size=400)
     world.kill("n2")
@@ -150,6 +152,7 @@ def test_trees_are_built_in_bounded_pages_at_boot_before_any_comparison(world: W
 # --- comparing -----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_equal_replicas_cost_one_exchange_per_node_pair_and_period(world: World) -> None:
     fill(world, 100)
     world.until(lambda: clean(world), 3 * PERIOD, "clean trees")
@@ -165,6 +168,7 @@ def test_equal_replicas_cost_one_exchange_per_node_pair_and_period(world: World)
     assert not any(isinstance(b, LeafKeys) for b in sent)
 
 
+@pytest.mark.slow
 def test_lost_record_is_repaired_within_two_periods(world: World) -> None:
     fill(world, 100)
     world.until(lambda: clean(world), 3 * PERIOD, "clean trees")
@@ -182,6 +186,7 @@ def test_lost_record_is_repaired_within_two_periods(world: World) -> None:
     )
 
 
+@pytest.mark.slow
 def test_diverged_replicas_are_merged_in_both_directions(world: World) -> None:
     fill(world, 60)
     a, b, _ = world.owners(b"key3")
@@ -212,6 +217,7 @@ def test_node_that_silently_lost_its_records_is_repaired(world: World) -> None:
     world.until(lambda: clean(world), 2 * PERIOD, "clean trees")
 
 
+@pytest.mark.slow
 def test_a_wiped_node_converges(world: World) -> None:
     fill(world, 200)
     world.kill("n4")
@@ -259,6 +265,7 @@ def test_unresponsive_peer_does_not_block_comparisons_with_other_peers(
     assert {like.peer for like in fresh} == {"n2", "n3", "n4"}
 
 
+@pytest.mark.slow
 def test_comparison_yields_to_client_load_for_a_bounded_time() -> None:
     repair = replace(DEMO.repair, busy_operations=-1, busy_rounds_max=8)
     world = World(3, config=replace(DEMO, repair=repair))
@@ -269,6 +276,7 @@ def test_comparison_yields_to_client_load_for_a_bounded_time() -> None:
     assert any(isinstance(b, TreeRoots) for b in bodies(world, 0))
 
 
+@pytest.mark.slow
 def test_partition_in_transfer_does_not_count_as_equal(world: World) -> None:
     fill(world, 100)
     world.until(lambda: clean(world), 3 * PERIOD)
@@ -298,6 +306,7 @@ def compare_under_another_ring(world: World) -> TreeLeaves:
     return answer
 
 
+@pytest.mark.slow
 def test_comparison_under_a_different_ring_is_rejected(world: World) -> None:
     answer = compare_under_another_ring(world)
     assert "n1" in answer.refused
@@ -319,18 +328,21 @@ def compare_a_leaf_out_of_range(world: World) -> LeafRecords:
     return answer
 
 
+@pytest.mark.slow
 def test_request_for_an_out_of_range_leaf_is_rejected(world: World) -> None:
     answer = compare_a_leaf_out_of_range(world)
     assert answer.refused
     assert answer == LeafRecords(6, answer.refused)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_wording_of_rejected_comparisons(world: World) -> None:
     assert compare_under_another_ring(world).refused == "n1 follows another ring"
     assert compare_a_leaf_out_of_range(world).refused == "no such leaf"
 
 
+@pytest.mark.slow
 def test_invalid_keys_from_peers_are_not_stored(world: World) -> None:
     ring = world.node("n1").placement.ring
     partition = next(p for p, names in enumerate(ring.owners) if "n1" in names)
@@ -361,6 +373,7 @@ def test_in_flight_writes_are_not_mistaken_for_differences(world: World) -> None
     world.until(lambda: clean(world) and equal(world, 50), 2 * PERIOD, "clean trees")
 
 
+@pytest.mark.slow
 def test_failed_disk_writes_do_not_remain_in_the_tree(world: World) -> None:
     fill(world, 50)
     for name in world.owners(b"key1")[:2]:
@@ -377,6 +390,7 @@ def test_failed_disk_writes_do_not_remain_in_the_tree(world: World) -> None:
     world.until(lambda: equal(world, 50) and clean(world), 4 * PERIOD + 5, "equal copies")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_replicas_converge_after_faults_and_lost_records(seed: int) -> None:
     print(f"seed {seed}")

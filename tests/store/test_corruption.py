@@ -62,6 +62,7 @@ def test_corrupt_records_are_reported_and_repaired_without_client_reads() -> Non
     assert pulses[-1].corrupt_entries == 10
 
 
+@pytest.mark.slow
 def test_read_of_a_corrupt_record_uses_other_replicas_and_triggers_repair() -> None:
     facts: list[Fact] = []
     world = populated_cluster(facts)
@@ -84,6 +85,7 @@ def test_read_of_a_corrupt_record_uses_other_replicas_and_triggers_repair() -> N
     )
 
 
+@pytest.mark.slow
 def test_node_with_corrupt_metadata_restarts_and_refills_every_partition() -> None:
     world = Small(4)
     world.until(world.agreed, 5, "a ring")

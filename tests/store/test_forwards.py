@@ -18,6 +18,8 @@ from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from tests.world import World
 
+pytestmark = pytest.mark.slow
+
 
 def test_write_is_indeterminate_if_only_the_second_forward_is_rejected() -> None:
     # Found by `sim --faults hell --seed 312`. The first replica that received the write might have

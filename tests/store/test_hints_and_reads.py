@@ -44,6 +44,7 @@ def keys(count: int) -> list[bytes]:
 # --- hints ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_hint_is_not_dropped_on_restart() -> None:
     world = ring()
     gone = world.owners(b"key0")[0]
@@ -63,6 +64,7 @@ def test_a_hint_is_not_dropped_on_restart() -> None:
         assert world.node(name).hints.counts_by_target() == before[name]
 
 
+@pytest.mark.slow
 def test_hint_expiry_is_reported_and_the_record_still_reaches_its_owner() -> None:
     world = ring(hint_window_us=3 * SECOND)
     gone = world.owners(b"key0")[0]
@@ -87,6 +89,7 @@ def test_hint_expiry_is_reported_and_the_record_still_reaches_its_owner() -> Non
     world.until(lambda: all(holders(world, k) == set(world.owners(k)) for k in keys(40)), 10)
 
 
+@pytest.mark.slow
 def test_unexpired_hint_is_kept() -> None:
     world = ring(hint_window_us=60 * SECOND)
     gone = world.owners(b"key0")[0]
@@ -98,6 +101,7 @@ def test_unexpired_hint_is_kept() -> None:
     assert world.told(HintsExpired) == []
 
 
+@pytest.mark.slow
 def test_three_node_cluster_delivers_hints_to_a_restarted_node() -> None:
     """The cluster has no fallback node that could store the hints."""
     world = World(3, config=replace(DEMO, membership=STUBBORN))
@@ -116,6 +120,7 @@ def test_three_node_cluster_delivers_hints_to_a_restarted_node() -> None:
 # --- surplus replicas ----------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_former_owner_drops_its_replicas_once_every_owner_has_them() -> None:
     world = ring(4)
     for key in keys(120):
@@ -135,6 +140,7 @@ def test_former_owner_drops_its_replicas_once_every_owner_has_them() -> None:
         assert {s.value for s in response.versions.siblings} == {b"v"}
 
 
+@pytest.mark.slow
 def test_no_replica_is_dropped_while_an_owner_is_down() -> None:
     world = ring(4)
     for key in keys(120):
@@ -184,6 +190,7 @@ def test_write_during_a_rebalance_is_not_dropped_with_the_old_replica() -> None:
 # --- speculative reads ---------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("speculative", [True, False])
 def test_one_slow_replica_does_not_slow_a_read(speculative: bool) -> None:
     after = DEMO.data.speculate_after_us if speculative else DEMO.data.replica_timeout_us
@@ -209,6 +216,7 @@ def test_one_slow_replica_does_not_slow_a_read(speculative: bool) -> None:
         assert took >= DEMO.data.replica_timeout_us
 
 
+@pytest.mark.slow
 def test_timely_reads_send_no_speculative_requests() -> None:
     world = ring()
     for key in keys(20):
@@ -219,6 +227,7 @@ def test_timely_reads_send_no_speculative_requests() -> None:
     assert sum(p.rates.speculated for p in world.told(PulseReported)) == 0
 
 
+@pytest.mark.slow
 def test_speculative_read_still_satisfies_the_requested_quorum() -> None:
     world = ring()
     put(world, "n1", b"key", b"v")

@@ -27,6 +27,7 @@ def without_owners(replicas: int = 1) -> tuple[WrittenWorld, tuple[str, ...]]:
     return world, owners
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("replicas", REPLICAS)
 def test_loss_is_reported_until_a_holder_has_returned_the_data(replicas: int) -> None:
     world, owners = without_owners(replicas)
@@ -38,6 +39,7 @@ def test_loss_is_reported_until_a_holder_has_returned_the_data(replicas: int) ->
     assert all(world.hosts[NodeId(name)].disk.record(0, key) for name in world.owners_of(0))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("replicas", REPLICAS)
 def test_loss_is_reported_if_the_owners_return_empty_before_their_removal(replicas: int) -> None:
     world = WrittenWorld(replicas + 2, replicas)
@@ -47,6 +49,7 @@ def test_loss_is_reported_if_the_owners_return_empty_before_their_removal(replic
     assert world.states() == {"lost"}
 
 
+@pytest.mark.slow
 def test_loss_survives_restarts_and_the_replacement_of_every_node() -> None:
     world, owners = without_owners()
     world.rejoin(*owners, wipe=True)
@@ -64,6 +67,7 @@ def test_loss_survives_restarts_and_the_replacement_of_every_node() -> None:
     assert world.reported() == world.missing()
 
 
+@pytest.mark.slow
 def test_outdated_replica_does_not_end_a_later_loss() -> None:
     world = WrittenWorld(6, 2)
     outdated = world.owners_of(0)[0]
@@ -77,6 +81,7 @@ def test_outdated_replica_does_not_end_a_later_loss() -> None:
     assert world.reported() == world.missing() != set()
 
 
+@pytest.mark.slow
 def test_accepted_loss_is_not_reopened_by_a_node_that_was_down() -> None:
     world, _ = without_owners()
     first, second = (node.name for node in world.live())
@@ -88,6 +93,7 @@ def test_accepted_loss_is_not_reopened_by_a_node_that_was_down() -> None:
     assert not world.reported()
 
 
+@pytest.mark.slow
 def test_acceptance_covers_neither_other_partitions_nor_later_losses() -> None:
     world, owners = without_owners()
     world.call(world.live()[0].name, AcceptLossCommand((0,)))
@@ -101,12 +107,14 @@ def test_acceptance_covers_neither_other_partitions_nor_later_losses() -> None:
     assert 0 in world.reported()
 
 
+@pytest.mark.slow
 def test_forgetting_the_holders_accepts_the_loss() -> None:
     world, owners = without_owners()
     world.call(world.live()[0].name, ForgetCommand(tuple(map(NodeId, owners))))
     world.until(lambda: not world.states(), 5)
 
 
+@pytest.mark.slow
 def test_old_disks_end_the_loss_after_a_restart_of_all_nodes() -> None:
     world, (owner,) = without_owners()
     host = world.hosts[NodeId(owner)]
@@ -121,6 +129,7 @@ def test_old_disks_end_the_loss_after_a_restart_of_all_nodes() -> None:
     assert world.reported() == world.missing() == set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("replicas", REPLICAS)
 def test_new_cluster_and_overlapping_joins_record_no_loss(replicas: int) -> None:
     world = WrittenWorld(replicas, replicas)
@@ -131,6 +140,7 @@ def test_new_cluster_and_overlapping_joins_record_no_loss(replicas: int) -> None
     assert not any(node.transfers.losses.records for node in world.live())
 
 
+@pytest.mark.slow
 def test_healed_split_leaves_no_loss() -> None:
     world = WrittenWorld(5, 2)
     owners = world.owners_of(0)
@@ -142,6 +152,7 @@ def test_healed_split_leaves_no_loss() -> None:
     assert not world.states()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "owner"), [("single", "n1"), ("primary", "n2")])
 def test_wiped_only_replica_is_reported(kind: ArchitectureName, owner: str) -> None:
     cluster = Mastered(kind)

@@ -4,6 +4,8 @@ owners before deleting it.
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.facts import CopiesDropped
 from cluster.inputs import PacketReceived
 from cluster.messages import (
@@ -18,6 +20,8 @@ from cluster.messages import (
 from cluster.store.ring import build_ring, partition_of
 from cluster.values.members import NodeId
 from tests.world import World
+
+pytestmark = pytest.mark.slow
 
 
 def values(world: World, name: str, key: bytes) -> set[bytes | None]:

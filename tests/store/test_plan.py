@@ -75,6 +75,7 @@ def test_invalid_change_is_rejected_with_a_code(
     assert caught.value.code == code
 
 
+@pytest.mark.slow
 @given(st.integers(3, 9), st.sets(st.integers(0, 8), max_size=2), st.integers(0, 2))
 def test_plan_conserves_the_number_of_replicas(size: int, gone: set[int], come: int) -> None:
     members = tuple(NodeId(f"m{i}") for i in range(size))

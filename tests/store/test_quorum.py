@@ -56,6 +56,7 @@ def read(world: World, at: str, key: bytes) -> set[bytes | None]:
     return {s.value for s in response.versions.siblings}
 
 
+@pytest.mark.slow
 def test_a_write_is_acknowledged_only_after_two_disks_have_it(world: World) -> None:
     response = write(world, "n1", b"key", b"blue")
     on_disk = [
@@ -67,6 +68,7 @@ def test_a_write_is_acknowledged_only_after_two_disks_have_it(world: World) -> N
     assert response.primaries == len(response.replicas)
 
 
+@pytest.mark.slow
 def test_any_node_coordinates_reads_and_writes(world: World) -> None:
     for i, at in enumerate(["n1", "n2", "n3", "n4", "n5"]):
         write(world, at, b"key%d" % i, b"v%d" % i)
@@ -74,6 +76,7 @@ def test_any_node_coordinates_reads_and_writes(world: World) -> None:
         assert read(world, at, b"key%d" % i) == {b"v%d" % i}
 
 
+@pytest.mark.slow
 def test_replica_acknowledges_only_after_the_write_is_durable(world: World) -> None:
     owner = world.owners(b"key")[0]
     other = next(name for name in world.hosts if name != owner)
@@ -94,6 +97,7 @@ def test_replica_acknowledges_only_after_the_write_is_durable(world: World) -> N
     assert answers() == [ReplicaWritten(9)]
 
 
+@pytest.mark.slow
 def test_two_blind_writes_are_kept_as_siblings_and_a_read_context_resolves_them(
     world: World,
 ) -> None:
@@ -107,6 +111,7 @@ def test_two_blind_writes_are_kept_as_siblings_and_a_read_context_resolves_them(
     assert read(world, "n5", b"key") == {b"blue"}
 
 
+@pytest.mark.slow
 def test_delete_removes_only_the_versions_that_it_observed(world: World) -> None:
     context = write(world, "n1", b"key", b"red").context
     deleted = world.call("n2", DeleteRequest(b"key", context))
@@ -118,6 +123,7 @@ def test_delete_removes_only_the_versions_that_it_observed(world: World) -> None
     assert b"late" in read(world, "n5", b"key")
 
 
+@pytest.mark.slow
 def test_write_for_a_dead_owner_succeeds_and_is_delivered_as_a_hint(world: World) -> None:
     gone = world.owners(b"key0")[0]
     world.kill(gone)
@@ -136,6 +142,7 @@ def test_write_for_a_dead_owner_succeeds_and_is_delivered_as_a_hint(world: World
     assert held == [i for i in range(40) if gone in world.owners(b"key%d" % i)]
 
 
+@pytest.mark.slow
 def test_no_write_fails_before_a_killed_node_is_detected(world: World) -> None:
     pending: list[RequestId] = []
     for i in range(100):
@@ -156,6 +163,7 @@ def test_write_without_enough_reachable_replicas_is_rejected() -> None:
     assert isinstance(world.call("n1", PutRequest(b"key", b"v", w=1)), WriteResponse)
 
 
+@pytest.mark.slow
 def test_primary_only_write_fails_when_the_primaries_are_down(world: World) -> None:
     first, second, _ = world.owners(b"key")
     world.kill(first)
@@ -169,6 +177,7 @@ def test_primary_only_write_fails_when_the_primaries_are_down(world: World) -> N
     assert strict.primaries < 2
 
 
+@pytest.mark.slow
 def test_full_disks_acknowledge_nothing_and_one_full_disk_gets_a_fallback(world: World) -> None:
     for host in world.hosts.values():
         host.disk.full = True
@@ -181,6 +190,7 @@ def test_full_disks_acknowledge_nothing_and_one_full_disk_gets_a_fallback(world:
     assert write(world, "n1", b"key", b"w").outcome == "ok"
 
 
+@pytest.mark.slow
 def test_hint_delivery_to_a_full_disk_is_rate_limited(world: World) -> None:
     full = world.owners(b"key")[0]
     world.hosts[full].disk.full = True
@@ -194,6 +204,7 @@ def test_hint_delivery_to_a_full_disk_is_rate_limited(world: World) -> None:
     world.until(lambda: world.drained(), 5, "hints to drain")
 
 
+@pytest.mark.slow
 def test_a_stale_replica_is_repaired_by_a_read(world: World) -> None:
     write(world, "n1", b"key", b"v")
     world.run(0.1)
@@ -206,6 +217,7 @@ def test_a_stale_replica_is_repaired_by_a_read(world: World) -> None:
     assert world.hosts[stale].disk.load(partition, b"key") is not None
 
 
+@pytest.mark.slow
 def test_oversized_keys_and_values_are_rejected_with_413(world: World) -> None:
     for request in (
         PutRequest(b"k" * 1_025, b"v"),
@@ -217,6 +229,7 @@ def test_oversized_keys_and_values_are_rejected_with_413(world: World) -> None:
         assert response.status == 413
 
 
+@pytest.mark.slow
 def test_write_is_rejected_when_the_siblings_would_grow_too_large(
     world: World,
 ) -> None:
@@ -239,6 +252,7 @@ def test_write_is_rejected_when_the_siblings_would_grow_too_large(
     assert response.status == 409
 
 
+@pytest.mark.slow
 def test_forged_contexts_cannot_grow_a_record_without_bound(world: World) -> None:
     outcomes: list[int] = []
     for i in range(4):
@@ -249,6 +263,7 @@ def test_forged_contexts_cannot_grow_a_record_without_bound(world: World) -> Non
     assert read(world, "n2", b"key") == {b"v"}
 
 
+@pytest.mark.slow
 def test_a_new_owner_is_readable_only_after_merging_from_two_holders(world: World) -> None:
     for i in range(100):
         write(world, "n1", b"key%d" % i, b"v%d" % i)
@@ -278,6 +293,7 @@ def test_a_new_owner_is_readable_only_after_merging_from_two_holders(world: Worl
         assert read(world, "n6", b"key%d" % i) == {b"v%d" % i}
 
 
+@pytest.mark.slow
 def test_blocked_transfer_reports_what_it_waits_for() -> None:
     world = World(3)
     world.until(world.agreed, 5, "a ring")
@@ -292,6 +308,7 @@ def test_blocked_transfer_reports_what_it_waits_for() -> None:
     assert world.node("n4").transfers.receiving
 
 
+@pytest.mark.slow
 def test_three_survivors_of_five_finish_all_transfers_and_stop_fetching(world: World) -> None:
     """The surviving nodes must not deadlock by waiting for each other as transfer sources."""
     for i in range(60):
@@ -309,6 +326,7 @@ def test_three_survivors_of_five_finish_all_transfers_and_stop_fetching(world: W
         assert read(world, "n2", b"key%d" % i) == {b"v%d" % i}
 
 
+@pytest.mark.slow
 def test_blocked_transfer_sends_few_requests(world: World) -> None:
     for name in ("n2", "n3", "n4"):
         world.kill(name)
@@ -322,6 +340,7 @@ def test_blocked_transfer_sends_few_requests(world: World) -> None:
     assert len(fetches) <= 6 * sum(len(n.transfers.receiving) for n in world.live())
 
 
+@pytest.mark.slow
 def test_retries_of_a_rejected_page_are_rate_limited() -> None:
     world = World(4)
     world.until(world.agreed, 5, "a ring")
@@ -335,6 +354,7 @@ def test_retries_of_a_rejected_page_are_rate_limited() -> None:
     assert len(asked) <= counted <= 600
 
 
+@pytest.mark.slow
 def test_stored_hints_are_delivered_after_a_restart(world: World) -> None:
     gone = world.owners(b"key0")[0]
     world.kill(gone)
@@ -350,6 +370,7 @@ def test_stored_hints_are_delivered_after_a_restart(world: World) -> None:
     world.until(lambda: world.drained(), 10, "the keeper to deliver")
 
 
+@pytest.mark.slow
 def test_removed_member_that_returns_is_refilled_before_it_serves_reads(world: World) -> None:
     for i in range(60):
         write(world, "n1", b"key%d" % i, b"old")
@@ -367,6 +388,7 @@ def test_removed_member_that_returns_is_refilled_before_it_serves_reads(world: W
         assert read(world, "n2", b"key%d" % i) == {b"new"}
 
 
+@pytest.mark.slow
 def test_both_sides_of_a_partition_stay_writable_and_lose_nothing(world: World) -> None:
     world.partition(("n1", "n2"), ("n3", "n4", "n5"))
     world.run(15)
@@ -379,6 +401,7 @@ def test_both_sides_of_a_partition_stay_writable_and_lose_nothing(world: World) 
         assert read(world, "n5", b"key%d" % i) == {b"small side", b"large side"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_nothing_acknowledged_is_lost_under_random_faults(seed: int) -> None:
     print(f"seed {seed}")
@@ -447,6 +470,7 @@ def power_cut(world: World, back: tuple[str, ...]) -> None:
     world.until(lambda: all(world.all_see(name, MemberState.DEAD) for name in gone), 8)
 
 
+@pytest.mark.slow
 def test_acknowledged_key_never_reads_as_absent_while_its_owners_are_down(world: World) -> None:
     for i in range(100):
         write(world, "n1", b"key%d" % i, b"v")
@@ -471,6 +495,7 @@ def out_of_reach(world: World, at: str, key: bytes) -> tuple[str, ...]:
     return response.out_of_reach
 
 
+@pytest.mark.slow
 def test_unwritten_key_is_absent_while_a_quorum_of_its_owners_responds(
     world: World,
 ) -> None:
@@ -508,6 +533,7 @@ def test_absent_response_during_a_partition_lists_the_unreachable_side(world: Wo
     assert denied
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("split_s", [3, 15], ids=["taken for dead", "off the ring"])
 def test_node_that_returns_during_a_read_is_still_listed_as_unreachable(
     world: World, split_s: int
@@ -529,6 +555,7 @@ def test_node_that_returns_during_a_read_is_still_listed_as_unreachable(
     assert [a for a in denied if not {"n4", "n5"} <= set(a.out_of_reach)] == []
 
 
+@pytest.mark.slow
 def test_key_stored_only_on_fallback_nodes_is_found_when_its_owners_return(world: World) -> None:
     power_cut(world, ("n1", "n2"))
     lone = [b"key%d" % i for i in range(100) if not {"n1", "n2"} & set(world.owners(b"key%d" % i))]
@@ -545,6 +572,7 @@ def test_key_stored_only_on_fallback_nodes_is_found_when_its_owners_return(world
         world.run(0.02)
 
 
+@pytest.mark.slow
 def test_partial_counter_on_fallback_nodes_is_not_returned_as_the_total(world: World) -> None:
     keys = [b"count%d" % i for i in range(100)]
     for key in keys:
@@ -560,6 +588,7 @@ def test_partial_counter_on_fallback_nodes_is_not_returned_as_the_total(world: W
         )
 
 
+@pytest.mark.slow
 def test_former_owners_do_not_report_a_key_as_absent() -> None:
     """A coordinator with an outdated ring queries nodes that have dropped their replicas."""
     world = World(4)
@@ -575,6 +604,7 @@ def test_former_owners_do_not_report_a_key_as_absent() -> None:
     assert "absent" not in {asked(world, "n1", b"key%d" % i) for i in range(100)}
 
 
+@pytest.mark.slow
 def test_node_reports_the_operations_that_failed_in_the_last_ten_seconds() -> None:
     world = World(3)
     world.until(world.agreed, 5, "a ring")

@@ -22,6 +22,8 @@ from cluster.values.members import MemberState
 from cluster.values.typed_records import type_and_value
 from tests.world import World
 
+pytestmark = pytest.mark.slow
+
 KEY = b"list"
 PARTITION = partition_of(KEY, 64)
 MILK, NO_MILK = SetAdd(("milk",)), SetRemove(("milk",))

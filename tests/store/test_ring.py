@@ -22,6 +22,7 @@ def moved(before: tuple[tuple[NodeId, ...], ...], after: tuple[tuple[NodeId, ...
     return sum(len(set(b) - set(a)) for a, b in zip(before, after, strict=True))
 
 
+@pytest.mark.slow
 def test_load_and_movement_are_bounded_for_up_to_twenty_nodes() -> None:
     before = None
     for size in range(3, 21):
@@ -33,6 +34,7 @@ def test_load_and_movement_are_bounded_for_up_to_twenty_nodes() -> None:
         before = ring
 
 
+@pytest.mark.slow
 @settings(max_examples=15)
 @given(names)
 def test_any_member_set_is_balanced_and_one_departure_moves_little(
@@ -50,6 +52,7 @@ def test_any_member_set_is_balanced_and_one_departure_moves_little(
         assert moved(ring.owners, after.owners) <= 1.20 * max(ring.replica_counts()[gone], mean)
 
 
+@pytest.mark.slow
 @given(names)
 def test_owners_are_distinct_members_and_do_not_depend_on_the_order_of_names(
     members: list[NodeId],
@@ -83,6 +86,7 @@ def test_partition_is_a_contiguous_hash_range(key: bytes) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("steps", [120, pytest.param(1_000, marks=pytest.mark.slow)])
 def test_many_joins_and_leaves_keep_the_load_and_movement_bounds(steps: int) -> None:
     """With 3 to 20 nodes and 1,024 partitions, no node owns far more replicas than average, and a

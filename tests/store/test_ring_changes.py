@@ -87,6 +87,7 @@ class Churn:
         return any(s.value == key * 4 for s in answer.versions.siblings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_no_acknowledged_write_is_lost_or_hidden_during_churn(seed: int) -> None:
     print(f"seed {seed}")

@@ -13,6 +13,8 @@ from cluster.messages import CopyPage, FetchPage, PutRequest, WriteResponse
 from cluster.store.ring import partition_of
 from tests.world import World
 
+pytestmark = pytest.mark.slow
+
 PARTITIONS = 4
 KEYS = [b"key%d" % number for number in range(80)]
 TIMEOUT_US = DEMO.data.transfer_timeout_us

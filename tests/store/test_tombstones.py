@@ -84,6 +84,7 @@ def holders(world: World, key: bytes) -> list[str]:
     return [n for n, host in sorted(world.hosts.items()) if host.disk.record(place(key), key)]
 
 
+@pytest.mark.slow
 def test_tombstone_is_reaped_after_the_grace_period_and_the_key_is_reusable(
     world: World,
 ) -> None:
@@ -102,6 +103,7 @@ def test_tombstone_is_reaped_after_the_grace_period_and_the_key_is_reusable(
     assert [s.value for s in found(world, "n5", b"key0").siblings] == [b"again"]
 
 
+@pytest.mark.slow
 def test_down_member_blocks_reaping_and_is_reported(world: World) -> None:
     key = b"key"
     gone = world.owners(key)[2]
@@ -125,6 +127,7 @@ def test_down_member_blocks_reaping_and_is_reported(world: World) -> None:
     world.until(lambda: not holders(world, key), 20, "the tombstone to go")
 
 
+@pytest.mark.slow
 def test_wiped_member_resurrects_nothing(world: World) -> None:
     key = b"key"
     gone = world.owners(key)[1]
@@ -141,6 +144,7 @@ def test_wiped_member_resurrects_nothing(world: World) -> None:
     assert shown(world, gone, key) == set()
 
 
+@pytest.mark.slow
 def test_tombstones_are_not_reaped_during_a_partition(world: World) -> None:
     key = b"key"
     put(world, "n1", key, b"old")
@@ -156,6 +160,7 @@ def test_tombstones_are_not_reaped_during_a_partition(world: World) -> None:
     assert all(shown(world, at, key) == set() for at in NAMES)
 
 
+@pytest.mark.slow
 def test_former_owner_receives_the_tombstone_before_it_is_reaped(world: World) -> None:
     """A transfer doesn't delete at the source, so a former owner can still have an old value."""
     key = b"key"
@@ -170,6 +175,7 @@ def test_former_owner_receives_the_tombstone_before_it_is_reaped(world: World) -
     assert all(shown(world, at, key) == set() for at in NAMES)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarted", [False, True])
 def test_old_write_that_arrives_after_reaping_resurrects_nothing(
     world: World, restarted: bool
@@ -207,6 +213,7 @@ def deliver(
     world.give(world.hosts[NodeId(target)], event)
 
 
+@pytest.mark.slow
 def test_write_between_the_reap_proposal_and_its_commit_is_kept(world: World) -> None:
     key = b"key"
     put(world, "n1", key, b"old")
@@ -228,6 +235,7 @@ def test_write_between_the_reap_proposal_and_its_commit_is_kept(world: World) ->
     assert all(b"new" in shown(world, at, key) for at in NAMES)
 
 
+@pytest.mark.slow
 def test_reap_commit_without_a_prior_confirmation_is_ignored(world: World) -> None:
     key = b"key"
     put(world, "n1", key, b"old")
@@ -239,6 +247,7 @@ def test_reap_commit_without_a_prior_confirmation_is_ignored(world: World) -> No
     assert set(holders(world, key)) == set(world.owners(key))
 
 
+@pytest.mark.slow
 def test_member_unknown_to_the_proposer_blocks_reaping(world: World) -> None:
     key = b"key"
     put(world, "n1", key, b"old")
@@ -276,6 +285,7 @@ def test_tombstone_is_proposed_again_after_a_lost_commit(world: World) -> None:
     assert all(shown(world, at, key) == set() for at in NAMES)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("drained", [True, False])
 def test_member_that_left_blocks_reaping_only_if_it_was_not_drained(
     world: World, drained: bool
@@ -299,6 +309,7 @@ def test_member_that_left_blocks_reaping_only_if_it_was_not_drained(
         assert awaited_nodes(world) == {"n5"}
 
 
+@pytest.mark.slow
 def test_counter_restarts_from_zero_after_its_tombstone_is_reaped(world: World) -> None:
     key = b"score"
     for _ in range(3):
@@ -332,6 +343,7 @@ def heal_fault(world: World, fault: str, victim: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(6))
 def test_no_key_is_resurrected_or_lost_under_random_faults(seed: int) -> None:
     print(f"seed {seed}")

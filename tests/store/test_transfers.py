@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, Config
@@ -19,6 +20,8 @@ from cluster.store.transfer import CANCELLED
 from cluster.values.members import NodeId
 from cluster.values.snapshot import TransferRow
 from tests.world import World
+
+pytestmark = pytest.mark.slow
 
 KEYS = 240
 VALUE = b"v" * 400

@@ -55,6 +55,7 @@ def read(world: World, at: str, key: bytes) -> tuple[str, object] | None:
     return type_and_value(response.versions)
 
 
+@pytest.mark.slow
 def test_concurrent_updates_through_all_nodes_converge(world: World) -> None:
     asked = [
         world.ask(at, UpdateRequest(b"score", CounterAdd(i + 1))) for i, at in enumerate(NAMES)
@@ -68,6 +69,7 @@ def test_concurrent_updates_through_all_nodes_converge(world: World) -> None:
     assert read(world, "n4", b"score") == ("counter", 10)
 
 
+@pytest.mark.slow
 def test_each_type_is_read_back_with_its_type_and_value(world: World) -> None:
     update(world, "n1", b"set", SetAdd(("b", "a", 3)))
     update(world, "n1", b"map", MapUpdate("points", CounterAdd(2)))
@@ -81,6 +83,7 @@ def test_each_type_is_read_back_with_its_type_and_value(world: World) -> None:
     assert read(world, "n2", b"lww") == ("lww", "last")
 
 
+@pytest.mark.slow
 def test_update_of_another_type_is_rejected_and_stores_nothing(world: World) -> None:
     update(world, "n1", b"key", CounterAdd(1))
     world.run(0.1)
@@ -99,6 +102,7 @@ def test_update_of_another_type_is_rejected_and_stores_nothing(world: World) -> 
     assert [s.value for s in after.versions.siblings] == [b"v"]
 
 
+@pytest.mark.slow
 def test_put_with_a_reserved_crdt_content_type_is_rejected(world: World) -> None:
     forged = PutRequest(b"key", b"\x92\x80\x92\x80\x90", "Application/VND.masterless.counter")
     refused = world.call("n1", forged)
@@ -106,6 +110,7 @@ def test_put_with_a_reserved_crdt_content_type_is_rejected(world: World) -> None
     assert refused.status == 400
 
 
+@pytest.mark.slow
 def test_updates_from_both_sides_of_a_partition_are_merged(world: World) -> None:
     world.partition(("n1", "n2"), ("n3", "n4", "n5"))
     world.run(12)
@@ -122,6 +127,7 @@ def test_updates_from_both_sides_of_a_partition_are_merged(world: World) -> None
         assert read(world, at, b"set") == ("set", list(range(15)))
 
 
+@pytest.mark.slow
 def test_update_with_a_lost_response_is_indeterminate_and_not_retried(
     world: World,
 ) -> None:
@@ -138,6 +144,7 @@ def test_update_with_a_lost_response_is_indeterminate_and_not_retried(
     assert read(world, world.owners(key)[0], key) == ("counter", 1)
 
 
+@pytest.mark.slow
 def test_put_with_a_lost_response_is_forwarded_again(world: World) -> None:
     key = b"score"
     at = non_owners(world, key)[0]
@@ -148,6 +155,7 @@ def test_put_with_a_lost_response_is_forwarded_again(world: World) -> None:
     assert any(isinstance(p.body, Forwarded) for _, _, p in world.sent)
 
 
+@pytest.mark.slow
 def test_dot_is_not_reused_after_a_failed_disk_write(world: World) -> None:
     """A failed disk write is rolled back locally, but the peers already have its version identifier
     (dot). Reusing that dot would lose an update.
@@ -178,6 +186,7 @@ def test_dot_is_not_reused_after_a_failed_disk_write(world: World) -> None:
     assert all(len(contents) == 1 for contents in dots.values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["restarted", "wiped", "dropped and got it back"])
 def test_replica_uses_a_new_actor_after_a_restart_wipe_or_drop(world: World, how: str) -> None:
     key = b"score"
@@ -208,6 +217,7 @@ def test_replica_uses_a_new_actor_after_a_restart_wipe_or_drop(world: World, how
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(6))
 def test_counters_and_sets_are_exact_under_random_faults(seed: int) -> None:
     print(f"seed {seed}")
@@ -265,6 +275,7 @@ def test_counters_and_sets_are_exact_under_random_faults(seed: int) -> None:
     assert sure[b"set"] <= set(shown) <= sure[b"set"] | maybe[b"set"]
 
 
+@pytest.mark.slow
 def test_counter_accepts_updates_while_an_owner_is_dead(world: World) -> None:
     key = b"score"
     gone = world.owners(key)[0]

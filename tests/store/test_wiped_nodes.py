@@ -8,6 +8,8 @@ from cluster.inputs import AcceptLossCommand
 from tests.masters.small_cluster import FOUNDERS, Mastered
 from tests.store.loss_trials import WrittenWorld
 
+pytestmark = pytest.mark.slow
+
 
 def wipe_owners_in_a_split(size: int, replicas: int) -> tuple[WrittenWorld, tuple[str, ...]]:
     """Return a split cluster in which the owners of partition 0 have started from scratch."""

@@ -90,6 +90,7 @@ def form_cluster(size: int) -> World:
     return world
 
 
+@pytest.mark.slow
 def test_wording_of_a_waiting_transfer() -> None:
     world = form_cluster(3)
     world.call("n1", PutRequest(b"key", b"value", w=3))  # Otherwise, n4 waits for all members.
@@ -101,6 +102,7 @@ def test_wording_of_a_waiting_transfer() -> None:
     assert "n2 to return" in {fact.waiting_on for fact in world.told(TransferWaited)}
 
 
+@pytest.mark.slow
 def test_wording_of_waiting_tombstones() -> None:
     world = form_cluster(3)
     written = world.call("n1", PutRequest(b"key", b"v"))
@@ -111,6 +113,7 @@ def test_wording_of_waiting_tombstones() -> None:
     assert world.told(ReapingWaited)[0].waiting_on == "n3 to return"
 
 
+@pytest.mark.slow
 def test_wording_of_a_waiting_drain() -> None:
     world = form_cluster(4)
     world.call("n1", PutRequest(b"key", b"v"))

@@ -20,6 +20,7 @@ from tests.streams.topic_world import all_have, carried, cluster, publish, seen
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @given(st.integers(1, 200), st.integers(1, 8), st.text(min_size=1, max_size=5))
 def test_member_links_form_a_spanning_tree(count: int, branches: int, topic: str) -> None:
     names = [NodeId(f"n{i:03}") for i in range(count)]
@@ -46,6 +47,7 @@ def test_topics_have_different_tree_roots() -> None:
 # --- pushing -------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_broadcast_reaches_all_nodes_with_one_message_per_link() -> None:
     world = cluster(9)
     publish(world, "n3", "hello")
@@ -54,6 +56,7 @@ def test_broadcast_reaches_all_nodes_with_one_message_per_link() -> None:
     assert all(seen(world, f"n{i}") == ["hello"] for i in range(1, 10))
 
 
+@pytest.mark.slow
 def test_messages_within_a_flush_period_are_batched() -> None:
     world = cluster(7, spread=SpreadConfig(flush_period_us=100 * MS))
     publish(world, "n2", *(f"m{i}" for i in range(50)))
@@ -62,6 +65,7 @@ def test_messages_within_a_flush_period_are_batched() -> None:
     assert carried(world) <= 3 * 6
 
 
+@pytest.mark.slow
 def test_messages_of_one_publisher_arrive_in_order() -> None:
     world = cluster(5)
     publish(world, "n1", *(f"m{i}" for i in range(20)))
@@ -69,6 +73,7 @@ def test_messages_of_one_publisher_arrive_in_order() -> None:
     assert all(seen(world, f"n{i}") == [f"m{k}" for k in range(20)] for i in range(1, 6))
 
 
+@pytest.mark.slow
 def test_explicit_links_with_cycles_are_flooded_without_duplicate_delivery() -> None:
     world = cluster(4)
     ring = {"n1": ("n2", "n4"), "n2": ("n1", "n3"), "n3": ("n2", "n4"), "n4": ("n3", "n1")}
@@ -86,6 +91,7 @@ def test_explicit_links_with_cycles_are_flooded_without_duplicate_delivery() -> 
 # --- missed messages -----------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_messages_from_both_sides_of_a_partition_are_delivered_after_it_heals(seed: int) -> None:
     world = cluster(6, seed=seed)
@@ -101,6 +107,7 @@ def test_messages_from_both_sides_of_a_partition_are_delivered_after_it_heals(se
     assert all(set(seen(world, f"n{i}")) == everything for i in range(1, 7))
 
 
+@pytest.mark.slow
 def test_broadcast_continues_within_each_side_of_a_partition() -> None:
     world = cluster(6)
     world.partition(("n1", "n2", "n3"), ("n4", "n5", "n6"))
@@ -109,6 +116,7 @@ def test_broadcast_continues_within_each_side_of_a_partition() -> None:
     assert seen(world, "n1") == []
 
 
+@pytest.mark.slow
 def test_paused_member_receives_a_long_backlog_in_pages() -> None:
     world = cluster(3, spread=SpreadConfig(page_bytes=2_000))
     world.pause("n3")
@@ -118,6 +126,7 @@ def test_paused_member_receives_a_long_backlog_in_pages() -> None:
     world.until(lambda: all_have(world, 400), 8.0, "the backlog")
 
 
+@pytest.mark.slow
 def test_new_member_receives_the_retained_messages() -> None:
     world = cluster(3)
     publish(world, "n1", "old", "older")
@@ -126,6 +135,7 @@ def test_new_member_receives_the_retained_messages() -> None:
     world.until(lambda: all_have(world, 2), 8.0, "the newcomer has it")
 
 
+@pytest.mark.slow
 def test_restarted_member_receives_only_the_retained_messages() -> None:
     world = cluster(3, spread=SpreadConfig(kept_max=10))
     publish(world, "n1", "a")
@@ -138,6 +148,7 @@ def test_restarted_member_receives_only_the_retained_messages() -> None:
     assert seen(world, "n3") == [f"m{i}" for i in range(20, 30)]
 
 
+@pytest.mark.slow
 def test_unrecoverable_gap_is_reported_with_its_size() -> None:
     world = cluster(3, spread=SpreadConfig(kept_max=10))
     publish(world, "n1", "a")
@@ -165,6 +176,7 @@ def test_recovered_messages_are_not_forwarded() -> None:
     assert reached == {"n4"}
 
 
+@pytest.mark.slow
 def test_short_history_neither_evicts_nor_skips_messages_of_other_topics() -> None:
     spread = SpreadConfig(
         kept_max=20, page_bytes=200, short_history_topics=("feed",), short_history_max=3
@@ -192,6 +204,7 @@ def test_node_with_a_gap_reports_only_the_messages_that_it_evicted() -> None:
     assert [item.number for item in items if receiver.add_if_new(item, 0)] == [2, 4]
 
 
+@pytest.mark.slow
 def test_synchronized_nodes_exchange_only_digests_and_unused_ones_nothing() -> None:
     world = cluster(4)
     world.run(5)
@@ -221,6 +234,7 @@ def test_oversized_messages_and_invalid_topics_are_rejected() -> None:
         assert refusal.status == status
 
 
+@pytest.mark.slow
 def test_digest_size_does_not_grow_with_the_number_of_topics() -> None:
     world = cluster(3)
     for number in range(1_000):
@@ -235,6 +249,7 @@ def test_digest_size_does_not_grow_with_the_number_of_topics() -> None:
     assert carried(world) == 0
 
 
+@pytest.mark.slow
 def test_new_member_does_not_report_earlier_messages_as_missed() -> None:
     world = cluster(3, spread=SpreadConfig(kept_max=10))
     publish(world, "n1", *(f"m{i}" for i in range(50)))
@@ -246,6 +261,7 @@ def test_new_member_does_not_report_earlier_messages_as_missed() -> None:
     assert world.told(MessagesMissed) == []
 
 
+@pytest.mark.slow
 @given(st.randoms(use_true_random=False), st.integers(1, 40))
 def test_two_message_logs_converge_after_exchanging_heads(rng: Random, count: int) -> None:
     """Two nodes' message logs become equal after each node sends the other a digest, regardless of
@@ -292,6 +308,7 @@ def test_message_log_is_bounded_and_ignores_duplicates() -> None:
     assert max(len(head.above) for head in ledger.stream_positions()) <= 50
 
 
+@pytest.mark.slow
 def test_digest_exchange_does_not_resend_in_flight_messages() -> None:
     world = cluster(5, spread=SpreadConfig(exchange_period_us=50 * MS, exchange_settle_us=SECOND))
     for i in range(20):

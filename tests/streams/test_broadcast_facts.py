@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, ObserveConfig, SpreadConfig
@@ -23,6 +24,7 @@ def delivery_fact(world: World, name: str) -> TopicDelivered:
     return reported[0]
 
 
+@pytest.mark.slow
 def test_delivery_facts_form_a_path_back_to_the_origin() -> None:
     world = cluster(9, spread=SpreadConfig(branches=2))
     for name in ("n2", "n5"):
@@ -43,6 +45,7 @@ def test_delivery_facts_form_a_path_back_to_the_origin() -> None:
     assert max(hops.values()) > 1
 
 
+@pytest.mark.slow
 def test_only_deliveries_by_digest_exchange_are_marked_as_repairs() -> None:
     world = cluster(4, spread=SpreadConfig(branches=1))
     world.partition(("n1", "n2"), ("n3", "n4"))
@@ -58,6 +61,7 @@ def test_only_deliveries_by_digest_exchange_are_marked_as_repairs() -> None:
         assert reported.recovered or reported.came_from in links
 
 
+@pytest.mark.slow
 def test_scattered_message_reports_its_count_per_node() -> None:
     world = cluster(3)
     for name, count in (("n1", 2), ("n2", 60), ("n3", 5)):
@@ -69,6 +73,7 @@ def test_scattered_message_reports_its_count_per_node() -> None:
     assert world.told(TopicDelivered) == []
 
 
+@pytest.mark.slow
 def test_limited_number_of_broadcasts_is_traced_on_every_node() -> None:
     world = cluster(3)
     publish(world, "n1", *(f"m{i}" for i in range(100)))
@@ -80,6 +85,7 @@ def test_limited_number_of_broadcasts_is_traced_on_every_node() -> None:
         assert {payload.number for payload in world.told(TopicDelivered, by=name)} == reported
 
 
+@pytest.mark.slow
 def test_delivery_facts_are_rate_limited_per_node() -> None:
     world = World(
         3,

@@ -21,6 +21,7 @@ STORMS = 6
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("way", WAYS)
 @pytest.mark.parametrize("seed", range(STORMS))
 def test_queues_stay_bounded_and_every_lost_item_is_counted_under_faults(
@@ -74,6 +75,7 @@ def test_queues_stay_bounded_and_every_lost_item_is_counted_under_faults(
 # --- the two ends of a link ----------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.tuples(
@@ -167,6 +169,7 @@ def test_source_items_arrive_exactly_on_schedule(rate: int, began: int, span: in
     assert source.oldest_wait_us(began + span) == 0
 
 
+@pytest.mark.slow
 @given(st.integers(1, 20_000), st.lists(st.integers(0, SECOND // 4), max_size=80))
 def test_token_bucket_allows_its_rate_plus_one_burst(rate: int, rests: list[int]) -> None:
     bucket = TokenBucket(rate, DEMO.flow, 0)

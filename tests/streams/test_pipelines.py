@@ -55,6 +55,7 @@ def test_shedding_bounds_the_queue_and_rejects_the_excess() -> None:
     assert (first.stage, first.limit) == ("grade", 100)
 
 
+@pytest.mark.slow
 def test_backpressure_rejects_nothing_and_holds_the_excess_at_the_source() -> None:
     world = world_of(3)
     declare(world, three("demand", demand=100))
@@ -87,6 +88,7 @@ def test_every_item_is_accounted_for(way: Way) -> None:
     assert found["delivered"] == 4_000 - found["refused"]
 
 
+@pytest.mark.slow
 def test_stages_respect_demand_and_use_the_genstage_defaults() -> None:
     world = world_of(3)
     declare(world, three("demand", demand=1_000, rate=5_000))
@@ -101,6 +103,7 @@ def test_stages_respect_demand_and_use_the_genstage_defaults() -> None:
     assert FlowSpec("x", "demand", three("demand").stages).low_watermark == 500
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", EVERY_WAY)
 def test_stages_of_one_node_work_like_those_of_several(way: Way) -> None:
     world = world_of(2)
@@ -112,6 +115,7 @@ def test_stages_of_one_node_work_like_those_of_several(way: Way) -> None:
     assert (counters["refused"] > 0) == (way == "shed")
 
 
+@pytest.mark.slow
 def test_stage_throughput_follows_from_the_cost_per_item() -> None:
     world = world_of(3)
     declare(world, three("demand"))
@@ -121,6 +125,7 @@ def test_stage_throughput_follows_from_the_cost_per_item() -> None:
     assert stage(world, 1).left - before == pytest.approx(2_000, rel=0.01)
 
 
+@pytest.mark.slow
 def test_a_paused_stage_does_no_work_meanwhile() -> None:
     world = world_of(3)
     declare(world, three("demand"))
@@ -154,6 +159,7 @@ def test_a_rate_limit_keeps_a_flood_from_starving_another_pipeline() -> None:
     assert done <= 10 * 100 + 100 * DEMO.flow.burst_us // SECOND + 1
 
 
+@pytest.mark.slow
 def test_pipeline_declared_on_any_node_is_known_to_all_nodes() -> None:
     world = world_of(5)
     declare(world, three("demand"), at="n5")
@@ -184,6 +190,7 @@ def test_stopped_pipeline_runs_nowhere_and_can_be_declared_again() -> None:
     assert stage(world, 2).left > 200
 
 
+@pytest.mark.slow
 def test_restarted_node_runs_a_stage_that_was_declared_while_it_was_down() -> None:
     world = world_of(3)
     world.kill("n2")
@@ -198,6 +205,7 @@ def test_restarted_node_runs_a_stage_that_was_declared_while_it_was_down() -> No
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_demand_of_a_dead_stage_is_dropped_and_renewed_when_it_returns() -> None:
     world = world_of(3)
     counters = Books(world)
@@ -241,6 +249,7 @@ def test_stage_wrongly_declared_dead_loses_only_in_flight_items() -> None:
     assert counters.missing(found) == found["lost"] <= 50
 
 
+@pytest.mark.slow
 def test_cut_link_loses_items_and_is_reestablished_after_healing() -> None:
     world = world_of(3)
     counters = Books(world)
@@ -311,6 +320,7 @@ def test_invalid_pipeline_is_rejected_with_a_message(spec: FlowSpec, status: int
     assert stop.status == 404
 
 
+@pytest.mark.slow
 def test_running_pipeline_cannot_be_redeclared() -> None:
     world = world_of(3)
     declare(world, three("demand"))

@@ -27,6 +27,8 @@ from cluster.values.members import NodeId
 from tests.streams.topic_world import cluster, publish
 from tests.world import World
 
+pytestmark = pytest.mark.slow
+
 NAMES = ("n1", "n2", "n3", "n4")
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.config import MS, SpreadConfig
 from cluster.effects import DeliverToListeners, PerSubscriberPublishResult
 from cluster.facts import PulseReported
@@ -36,6 +38,7 @@ def delivers(world: World) -> int:
     return sum(1 for _, _, packet in world.sent if isinstance(packet.body, SubscriberMessage))
 
 
+@pytest.mark.slow
 def test_broadcast_reaches_every_subscriber_with_one_message_per_node() -> None:
     world = cluster(3)
     subscribed(world, 5, 0, 7)
@@ -47,6 +50,7 @@ def test_broadcast_reaches_every_subscriber_with_one_message_per_node() -> None:
     assert delivers(world) == 0
 
 
+@pytest.mark.slow
 def test_direct_delivery_sends_one_message_per_subscriber() -> None:
     world = cluster(3)
     subscribed(world, 5, 0, 7)
@@ -101,6 +105,7 @@ def given(world: World, name: str) -> list[DeliverToListeners]:
     return [handed for node, handed in world.handed if node == name]
 
 
+@pytest.mark.slow
 def test_driver_receives_each_message_once_for_any_number_of_listeners() -> None:
     world = cluster(3)
     listening(world, 5, 0, 7)
@@ -116,6 +121,7 @@ def test_driver_receives_each_message_once_for_any_number_of_listeners() -> None
     assert delivery_counts(world) == [10, 0, 14]
 
 
+@pytest.mark.slow
 def test_message_carries_its_hop_count() -> None:
     world = cluster(7, spread=SpreadConfig(branches=1))
     listening(world, *[1] * 7)
@@ -155,6 +161,7 @@ def test_listeners_and_counted_subscribers_share_one_bound() -> None:
 # --- scatter: one message per subscriber ------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_scatter_sends_one_message_to_each_subscriber_in_the_cluster() -> None:
     world = cluster(3)
     listening(world, 2, 0, 3)
@@ -173,6 +180,7 @@ def test_scatter_sends_one_message_to_each_subscriber_in_the_cluster() -> None:
     assert seen(world, "n3") == []
 
 
+@pytest.mark.slow
 def test_scatter_skips_and_reports_an_unresponsive_member() -> None:
     world = cluster(3, spread=SpreadConfig(census_timeout_us=300 * MS))
     listening(world, 2, 2, 2)

@@ -34,6 +34,7 @@ def _deck(monkeypatch: pytest.MonkeyPatch) -> Deck:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_every_claim_and_picture_holds_in_the_bundled_recording(deck: Deck) -> None:
     assert deck.fallback == RECORDING.name
     recorded = open_recording(RECORDING, deck, real_time=False)
@@ -44,12 +45,14 @@ async def test_every_claim_and_picture_holds_in_the_bundled_recording(deck: Deck
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_bundled_recording_plays_with_a_speakers_clock(deck: Deck) -> None:
     report = await play_as_speaker(RECORDING, deck)
     assert failure_lines(report, "talk --recorded") == []
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_each_main_slide_of_the_recording_can_be_entered_directly(deck: Deck) -> None:
     failures: list[str] = []
     for slide in filter(is_in_main_sequence, deck.slides):
@@ -78,6 +81,7 @@ async def test_final_demonstration_counts_the_killed_nodes_players_as_refused(de
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_notes_leave_room_for_every_step_of_the_main_talk(deck: Deck) -> None:
     crowded: list[tuple[int, int]] = []
 

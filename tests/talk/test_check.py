@@ -47,6 +47,7 @@ def slide(report: DeckReport, number: int) -> SlideReport:
     return next(each for each in report.slides if each.slide.number == number)
 
 
+@pytest.mark.slow
 def test_deck_with_true_claims_passes_the_check(good: DeckReport) -> None:
     assert good.exit_status == 0, failure_lines(good, "again")
     assert [each.slide.number for each in good.slides] == [1, 2, 3, 4]
@@ -57,17 +58,20 @@ def test_deck_with_true_claims_passes_the_check(good: DeckReport) -> None:
     assert slide(good, 2).took_us < 60 * SECOND
 
 
+@pytest.mark.slow
 def test_step_callback_sees_each_step_once(good: DeckReport) -> None:
     seen = asyncio.run(looked_at(read(GOOD)))
     assert seen == [(1, 0), (2, 0), (2, 1), (2, 1), (2, 1), (3, 0), (4, 0)], "a hold is a step too"
 
 
+@pytest.mark.slow
 def test_equal_seeds_give_equal_reports(good: DeckReport) -> None:
     again = asyncio.run(checked(read(GOOD)))
     assert as_json(again, 1) == as_json(good, 1)
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.wording
 def test_failure_report_has_the_line_the_fact_and_a_reproduction_command(
     bad: DeckReport,
@@ -88,6 +92,7 @@ def test_failure_report_has_the_line_the_fact_and_a_reproduction_command(
     assert "0 of 3 claims held" in summary_line(bad)
 
 
+@pytest.mark.slow
 def test_the_fact_that_broke_a_claim_is_named() -> None:
     text = GOOD.replace("n1 is believed in: believing-dead n1 = 0", "nobody dies: deaths = 0")
     report = reported(text)
@@ -112,6 +117,7 @@ def test_junit_report_counts_tests_failures_and_errors(good: DeckReport, bad: De
     assert root.get("tests") == str(len(cases))
 
 
+@pytest.mark.slow
 def test_json_report_is_complete(bad: DeckReport) -> None:
     document = json.loads(json.dumps(as_json(bad, 7)))
     assert (document["seed"], document["code"], document["held"], document["claims"]) == (
@@ -143,6 +149,7 @@ def test_claimed_pairs_are_listed_before_they_run() -> None:
     assert experiments_with_claims(deck, 1) == []
 
 
+@pytest.mark.slow
 def test_broken_and_unknown_claims_fail_the_check(bad: DeckReport) -> None:
     assert bad.exit_status == 1
     first, second = bad.slides
@@ -150,6 +157,7 @@ def test_broken_and_unknown_claims_fail_the_check(bad: DeckReport) -> None:
     assert second.failed_claims == ()
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_summary_of_a_passed_check_has_this_wording(good: DeckReport) -> None:
     assert summary_line(good) == "4 of 4 claims held, on simulated nodes"
@@ -170,6 +178,7 @@ show nodes
 """
 
 
+@pytest.mark.slow
 def test_step_without_its_picture_fails_only_if_pictures_are_required() -> None:
     report = reported(NO_PICTURE)
     assert [each.key_presses for each in report.slides[0].missing_pictures] == [0]

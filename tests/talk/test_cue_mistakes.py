@@ -34,6 +34,7 @@ def test_upper_case_keyword_gets_a_suggestion() -> None:
     assert suggest_keyword("KILL", ("kill", "heal")) == suggest_keyword("kil", ("kill", "heal"))
 
 
+@pytest.mark.slow
 async def test_rejected_step_is_reported_as_failed_instead_of_late() -> None:
     report = await check_deck(
         deck_with("kill n2\nkill n2"), SimulatedBackend(1), lambda _slide: None

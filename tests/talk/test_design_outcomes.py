@@ -48,6 +48,7 @@ def recorded_totals(command: str) -> list[tuple[int, list[int]]]:
     return [(at_us, [*map(int, words[1:])]) for at_us, words in lines if words[0] == "load"]
 
 
+@pytest.mark.slow
 def test_elixir_figures_are_those_of_the_recorded_beam_nodes() -> None:
     _, (_, failed_before, *_) = recorded_totals("restart n3")[-1]
     split = recorded_totals("split n4,n5")
@@ -76,6 +77,7 @@ async def view_after_split(architecture: str) -> ClusterView:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("architecture", ARCHITECTURES)
 async def test_figures_are_those_of_a_simulated_netsplit(architecture: str) -> None:
     load = (await view_after_split(architecture)).load

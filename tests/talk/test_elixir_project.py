@@ -5,6 +5,8 @@ from __future__ import annotations
 import tomllib
 from pathlib import Path
 
+import pytest
+
 import masterless
 from talk.cli import BUNDLED_DECK
 from talk.deck.model import Say
@@ -22,6 +24,7 @@ def test_project_is_saved_with_its_tests_and_never_overwritten(tmp_path: Path) -
     assert (folder / "mix.exs").read_text() == "edited"
 
 
+@pytest.mark.slow
 def test_readme_and_slides_name_the_kernel_settings_of_the_release() -> None:
     lines = (PROJECT / "rel" / "vm.args.eex").read_text().splitlines()
     flags = [line for line in lines if line.startswith("-kernel ")]

@@ -43,6 +43,7 @@ def _html() -> str:
     return page(report, shots, seed=1, with_notes=True)
 
 
+@pytest.mark.slow
 def test_svg_text_keeps_its_cell_positions() -> None:
     frame = Frame(20, 3)
     frame.text(2, 1, "a <b> & c", "suspect", bold=True)
@@ -58,6 +59,7 @@ def test_svg_text_keeps_its_cell_positions() -> None:
     assert len(rects) == 2, "the backgrounds of the frame and of the second text"
 
 
+@pytest.mark.slow
 def test_export_has_every_slide_and_the_claims_that_no_caption_states(html: str) -> None:
     report, shots = checked_deck()
     assert re.findall(r'<section id="slide-(\d)"', html) == ["2", "3", "4"]
@@ -75,6 +77,7 @@ def test_export_has_every_slide_and_the_claims_that_no_caption_states(html: str)
     assert "Somebody noticed." in html
 
 
+@pytest.mark.slow
 def test_frozen_diagram_is_exported_as_it_was_when_it_froze() -> None:
     deck = read(
         "Frozen\n===\n```live\nmatrix\n```\n```cue\nstart nodes=3\non enter\n"
@@ -87,6 +90,7 @@ def test_frozen_diagram_is_exported_as_it_was_when_it_froze() -> None:
     assert frozen.count("✕") < live.count("✕")
 
 
+@pytest.mark.slow
 def test_fault_is_exported_as_well_as_the_recovery() -> None:
     deck = read(
         "```live\nmatrix\n```\n```cue\nstart nodes=3 answers=1\non key\nkill n2\n"
@@ -139,17 +143,20 @@ def test_animation_is_exported_as_frames_including_the_last() -> None:
     assert html.count('<figure class="film">') == 2
 
 
+@pytest.mark.slow
 def test_pictures_have_their_source_but_no_clock() -> None:
     for shot in checked_deck()[1]:
         assert MODEL_LABEL in shot.frames[-1]
         assert not re.search(r">[0-9]+:[0-9]{2}</text>", shot.frames[-1])
 
 
+@pytest.mark.slow
 def test_claims_have_no_cue_syntax(html: str) -> None:
     for result in checked_deck()[0].claims:
         assert escape(format_condition(result)) not in html
 
 
+@pytest.mark.slow
 async def test_netsplit_is_exported_as_well_as_the_messages_that_end_it() -> None:
     deck = read(
         "```live\nbeam conflict arrows=0\n```\n```cue\non enter\nbeam duplicate\nhold\n"
@@ -160,11 +167,13 @@ async def test_netsplit_is_exported_as_well_as_the_messages_that_end_it() -> Non
     assert [":kill" in shot.frames[0] for shot in collector.render_screenshots()] == [False, True]
 
 
+@pytest.mark.slow
 def test_notes_are_omitted_by_default() -> None:
     report, shots = checked_deck()
     assert "Say nothing." not in page(report, shots, seed=1)
 
 
+@pytest.mark.slow
 def test_export_has_no_external_references(html: str) -> None:
     without = html.replace('xmlns="http://www.w3.org/2000/svg"', "")
     assert not re.search(r"https?://|src=|url\(|@import|<link", without)

@@ -34,6 +34,7 @@ def road() -> str:
     return render_notebook(DeckReport(deck, slides, "simulated nodes"), seed=1)
 
 
+@pytest.mark.slow
 def test_notebook_has_the_text_and_the_measured_claims() -> None:
     deck = read(GOOD.replace("A short road", "A <short> *road* | x"))
     report = asyncio.run(check_deck(deck, SimulatedBackend(1), lambda _slide: None))
@@ -45,6 +46,7 @@ def test_notebook_has_the_text_and_the_measured_claims() -> None:
     assert all(slide.notes in text for slide in deck.slides)
 
 
+@pytest.mark.slow
 def test_excerpt_is_text_and_its_example_is_a_runnable_cell() -> None:
     setup, *sections = road().split("\n## ")
     assert setup.count("  defmodule Quiz") > 10
@@ -56,6 +58,7 @@ def test_excerpt_is_text_and_its_example_is_a_runnable_cell() -> None:
     assert any(section.startswith("Elixir experiments") for section in sections)
 
 
+@pytest.mark.slow
 def test_agenda_lists_the_seven_parts() -> None:
     agenda = next(section for section in road().split("\n## ") if section.startswith("Agenda"))
     assert "\n\n1. Basis of the talk\n2. The starting line\n" in agenda
@@ -71,6 +74,7 @@ def test_python_code_is_not_executable() -> None:
     assert all(part.endswith(FORCE_MARKDOWN) for part in before), "Livebook would run it"
 
 
+@pytest.mark.slow
 def test_pipe_character_in_a_table_cell_is_escaped() -> None:
     deck = read(GOOD.replace("the end", "| a |\n|---|\n| b \\| c |"))
     slides = tuple(SlideReport(slide, (), (), 0) for slide in deck.slides)

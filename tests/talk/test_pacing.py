@@ -43,6 +43,7 @@ def check(text: str, pace: Pace) -> SlideReport:
     return asyncio.run(checking).slides[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("pace", "state"),
     [(NO_PAUSES, "held"), (SPEAKING, "broken"), (Pace(interruption_us=10 * SECOND), "broken")],
@@ -51,12 +52,14 @@ def test_timer_that_overtakes_the_speaker_breaks_the_claim(pace: Pace, state: st
     assert [result.state for result in check(SUSPICION, pace).results] == [state, "held"]
 
 
+@pytest.mark.slow
 def test_claim_about_a_frozen_picture_holds_for_as_long_as_the_notes_take() -> None:
     report = check(SUSPICION.replace("hold as", "freeze\nhold as"), SPEAKING)
     assert report.failed_claims == ()
     assert report.took_us / SECOND == pytest.approx(24, abs=0.5)
 
 
+@pytest.mark.slow
 def test_claim_until_the_end_is_checked_during_the_last_passage() -> None:
     text = SUSPICION.replace("hold as resume\nresume n3\n", "").replace("until resume", "until end")
     assert check(text, NO_PAUSES).results[0].state == "held"
@@ -68,6 +71,7 @@ def test_steps_share_the_time_of_notes_without_marks() -> None:
     assert [SPEAKING.pause_us(slide, step, SECOND) for step in range(3)] == [7 * SECOND] * 3
 
 
+@pytest.mark.slow
 def test_long_interruption_is_not_reported_as_a_timeout() -> None:
     report = check("one\n<!-- pause -->\ntwo\n", Pace(interruption_us=400 * SECOND))
     assert (report.blocked_on, report.took_us) == ("", 800 * SECOND)

@@ -17,6 +17,8 @@ from talk.deck.parser import open_deck
 from talk.stage.app import StageApp
 from talk.stage.recording_gaps import gap_notes, gap_notice, unrecorded_slides
 
+pytestmark = pytest.mark.slow
+
 DECK = """\
 <!--
 talk:

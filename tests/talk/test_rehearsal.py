@@ -125,6 +125,7 @@ def test_rehearsal_records_the_time_and_actions_of_each_slide(
     assert found[4].offset_us > 0, "both simulations started at the same time"
 
 
+@pytest.mark.slow
 async def test_replay_pauses_before_an_action_until_a_cue_requests_it(
     made: tuple[Path, DeckReport],
 ) -> None:
@@ -151,6 +152,7 @@ async def test_replay_pauses_before_an_action_until_a_cue_requests_it(
     await backend.stop()
 
 
+@pytest.mark.slow
 async def test_replay_advances_with_the_wall_clock(made: tuple[Path, DeckReport]) -> None:
     deck = read(TWO)
     clock = iter(range(0, 10**15, 10**8))  # Each clock read advances by 0.1 s.
@@ -165,6 +167,7 @@ async def test_replay_advances_with_the_wall_clock(made: tuple[Path, DeckReport]
     await backend.stop()
 
 
+@pytest.mark.slow
 async def test_action_replays_exactly_to_its_end(made: tuple[Path, DeckReport]) -> None:
     """After an action such as `kill n3` is replayed, the clock must be exactly at the action's
     recorded end time, because the slide's deadlines are measured from that time.
@@ -195,6 +198,7 @@ sleep 1s
 """
 
 
+@pytest.mark.slow
 async def test_sleep_that_starts_later_than_rehearsed_still_reaches_the_next_action(
     tmp_path: Path,
 ) -> None:
@@ -215,6 +219,7 @@ async def test_sleep_that_starts_later_than_rehearsed_still_reaches_the_next_act
     await talk_run.stop()
 
 
+@pytest.mark.slow
 async def test_edited_deck_matches_slides_by_title(
     made: tuple[Path, DeckReport],
 ) -> None:
@@ -232,6 +237,7 @@ async def test_edited_deck_matches_slides_by_title(
     assert all(j.state == "held" for j in report.claims)
 
 
+@pytest.mark.slow
 async def test_slide_added_after_the_rehearsal_does_not_fail_the_check(
     made: tuple[Path, DeckReport],
 ) -> None:
@@ -257,6 +263,7 @@ somebody notices: suspicions >= 1 within 5s of die
     assert [slide.slide.number for slide in report.slides] == [1, 2, 3, 4, 5, 6]
 
 
+@pytest.mark.slow
 async def test_visit_with_the_most_actions_is_replayed(tmp_path: Path) -> None:
     path, deck = tmp_path / "twice.rec", read(GOOD)
     backend = SimulatedBackend(1)
@@ -270,6 +277,7 @@ async def test_visit_with_the_most_actions_is_replayed(tmp_path: Path) -> None:
     await recorded.stop()
 
 
+@pytest.mark.slow
 async def test_truncated_rehearsal_is_replayed_up_to_its_end(
     made: tuple[Path, DeckReport], tmp_path: Path
 ) -> None:
@@ -285,6 +293,7 @@ async def test_truncated_rehearsal_is_replayed_up_to_its_end(
     assert "“A pair”" in output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("data", "sentence"),
     [
@@ -304,6 +313,7 @@ def test_invalid_recording_is_rejected_with_one_line(
     assert "\n" not in str(caught.value)
 
 
+@pytest.mark.slow
 def test_missing_or_corrupt_files_are_reported(
     made: tuple[Path, DeckReport], tmp_path: Path
 ) -> None:
@@ -318,6 +328,7 @@ def test_missing_or_corrupt_files_are_reported(
         open_recording(path, deck)
 
 
+@pytest.mark.slow
 def test_cluster_recording_is_rejected_as_a_rehearsal(
     made: tuple[Path, DeckReport], tmp_path: Path
 ) -> None:
@@ -332,6 +343,7 @@ def test_cluster_recording_is_rejected_as_a_rehearsal(
         open_recording(path, read(TWO))
 
 
+@pytest.mark.slow
 async def test_a_full_disk_ends_the_recording_and_not_the_talk(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -349,6 +361,7 @@ async def test_a_full_disk_ends_the_recording_and_not_the_talk(
     assert not experiment_results_path(rehearsal.path).exists()
 
 
+@pytest.mark.slow
 def test_rehearsal_reports_slide_and_claim_durations(tmp_path: Path) -> None:
     seconds = iter(range(1_000))
     deck = read(GOOD)
@@ -367,12 +380,14 @@ def test_rehearsal_reports_slide_and_claim_durations(tmp_path: Path) -> None:
     assert 0.1 < timing.claims["n3 is missed"] < 20
 
 
+@pytest.mark.slow
 def test_pair_results_are_stored_beside_the_recording(made: tuple[Path, DeckReport]) -> None:
     assert set(msgspec.json.decode(experiment_results_path(made[0]).read_bytes())) == {"one-token"}
     with Recording(made[0]) as recording:
         assert max(len(note.label) for note in recording.marks if note.kind == KIND) < 200
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_messages_about_a_rehearsal_have_this_wording(
     made: tuple[Path, DeckReport], tmp_path: Path

@@ -53,6 +53,7 @@ def road() -> Deck:
     return open_deck(str(BUNDLED_DECK), measures=MEASURES, experiment_names=frozenset(PAIRS))
 
 
+@pytest.mark.slow
 def test_deck_has_the_seven_parts_of_the_2018_talk() -> None:
     assert road().parts == (
         "Basis of the talk",
@@ -225,6 +226,7 @@ def test_every_slide_file_is_included_in_the_deck() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_every_claim_of_the_talk_holds_on_simulated_nodes() -> None:
     report = asyncio.run(check_on_simulated_nodes(SEED))
     print(f"seed {SEED}")
@@ -243,6 +245,7 @@ def test_every_claim_of_the_talk_holds_on_simulated_nodes() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_broadcast_on_the_overlay_slide_reaches_all_700_survivors() -> None:
     _, _, disaster, _ = record_broadcast_traces(StageOptions().seed)
     assert disaster.count_peers_reached_by(disaster.duration_us) == disaster.live_peer_count == 700

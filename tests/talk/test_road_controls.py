@@ -59,6 +59,7 @@ def footer(app: StageApp) -> str:
     return " ".join(app.frame.lines()[-2:])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("slide", DEMONSTRATIONS, ids=lambda slide: str(slide.number))
 def test_quick_presses_change_nothing_during_any_action_wait_or_sleep(slide: Slide) -> None:
     board = Board(DECK)
@@ -84,6 +85,7 @@ def test_quick_presses_change_nothing_during_any_action_wait_or_sleep(slide: Sli
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     "number",
     [s.number for s in DEMONSTRATIONS if is_in_main_sequence(s) and has_python_cluster(DECK, s)],
@@ -97,6 +99,7 @@ async def test_claims_hold_for_a_speaker_who_keeps_pressing_space(number: int) -
         assert [each.text for each in talk.shown[0].results if each.state != "held"] == []
 
 
+@pytest.mark.slow
 async def test_footer_names_the_key_that_leaves_an_unfinished_slide() -> None:
     async with open_slide(7) as app:
         await finish_step(app)
@@ -106,6 +109,7 @@ async def test_footer_names_the_key_that_leaves_an_unfinished_slide() -> None:
         assert app.performance.director.slide.number == 8
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("digits", "number", "killed"), [("4", 2, ["n4"]), ("9", 9, []), ("04", 4, [])]
 )
@@ -122,6 +126,7 @@ async def test_enter_does_what_the_footer_previews(
         assert [name for name, node in talk.view.nodes.items() if node.process == "gone"] == killed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [1, 7])
 async def test_dashboard_is_offered_exactly_where_it_opens(number: int) -> None:
     async with open_slide(number) as app:
@@ -130,6 +135,7 @@ async def test_dashboard_is_offered_exactly_where_it_opens(number: int) -> None:
         assert is_offered == (app.dashboard is not None)
 
 
+@pytest.mark.slow
 async def test_pointer_to_a_dashboard_avoids_a_slide_that_has_been_passed() -> None:
     async with open_slide(2) as app:
         await press(app, "tab", "D")
@@ -138,6 +144,7 @@ async def test_pointer_to_a_dashboard_avoids_a_slide_that_has_been_passed() -> N
         assert app.dashboard is not None
 
 
+@pytest.mark.slow
 async def test_space_shows_every_word_of_the_notes_before_it_advances() -> None:
     async with open_slide(3) as app:
         await press(app, "e")
@@ -149,6 +156,7 @@ async def test_space_shows_every_word_of_the_notes_before_it_advances() -> None:
         assert " ".join(words) == " ".join(passage_after(s, 0).text for s in DECK.slides[2:4])
 
 
+@pytest.mark.slow
 def test_every_page_of_the_notes_ends_with_a_sentence() -> None:
     cluster = Scene(view=ClusterView(), now=0)
     for slide in DECK.slides:
@@ -158,6 +166,7 @@ def test_every_page_of_the_notes_ends_with_a_sentence() -> None:
                 assert page[-1].rstrip('"”)')[-1] in ".!?", slide.number
 
 
+@pytest.mark.slow
 async def test_space_restarts_an_interrupted_slide_instead_of_turning_its_notes() -> None:
     async with open_slide(2) as app:
         await finish_step(app)
@@ -168,6 +177,7 @@ async def test_space_restarts_an_interrupted_slide_instead_of_turning_its_notes(
         assert app.performance.director.slide.number == 2
 
 
+@pytest.mark.slow
 async def test_ring_keeps_its_heading_in_a_small_terminal() -> None:
     async with open_slide(22) as app:
         await finish_step(app)

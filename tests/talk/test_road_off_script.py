@@ -88,6 +88,7 @@ def test_slides_about_beam_nodes_or_drawings_have_no_dashboard() -> None:
     assert main == [2, 5, 7, 8, 9, 10, 13, 16, 18, 19, 20, 21, 22, 23, 31]
 
 
+@pytest.mark.long
 @pytest.mark.wording
 @pytest.mark.parametrize("number", WITH_CLUSTER)
 async def test_every_tab_opens_at_every_step_and_the_slide_stays_true(number: int) -> None:
@@ -101,6 +102,7 @@ async def test_every_tab_opens_at_every_step_and_the_slide_stays_true(number: in
         assert_slide_is_true(app.performance)
 
 
+@pytest.mark.long
 @pytest.mark.wording
 @pytest.mark.parametrize("number", WITH_CLUSTER)
 async def test_recorded_dashboard_is_read_only_and_never_live(number: int) -> None:
@@ -115,6 +117,7 @@ async def test_recorded_dashboard_is_read_only_and_never_live(number: int) -> No
         assert (scene.can_inject_faults, scene.writable, scene.live) == (False, False, False)
 
 
+@pytest.mark.long
 @pytest.mark.wording
 @pytest.mark.parametrize("number", [slide.number for slide in DECK.slides if slide.cues])
 async def test_digits_are_refused_except_for_the_first_kill(number: int) -> None:
@@ -130,6 +133,7 @@ async def test_digits_are_refused_except_for_the_first_kill(number: int) -> None
                 assert app.slide_scene().notice.endswith(("D opens the dashboard", ", Enter, D"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("digit", "12345")
 async def test_first_kill_is_true_for_every_node(digit: str) -> None:
     async with open_slide(2, SimulatedBackend(1)) as app:
@@ -148,6 +152,7 @@ async def test_first_kill_is_true_for_every_node(digit: str) -> None:
         assert_slide_is_true(talk)
 
 
+@pytest.mark.long
 async def test_recording_restarts_a_slide_whose_node_was_chosen() -> None:
     async with open_slide(2, SimulatedBackend(1)) as app:
         app.performance.recording = recording()

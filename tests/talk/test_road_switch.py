@@ -34,6 +34,7 @@ async def finish_step(talk: RunningTalk) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("number", "key_presses"), STEPS)
 async def test_no_claim_fails_after_a_switch_at_any_step(number: int, key_presses: int) -> None:
     talk = RunningTalk(DECK, SimulatedBackend(1), unattended=True)

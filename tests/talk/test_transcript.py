@@ -50,6 +50,7 @@ def printed_words(capsys: pytest.CaptureFixture[str], *arguments: str) -> str:
     return " ".join(capsys.readouterr().out.split())
 
 
+@pytest.mark.slow
 def test_bundled_talk_has_its_outline_captions_and_results(capsys, monkeypatch) -> None:
     monkeypatch.setattr("talk.stage.performance.RunningTalk.__init__", pytest.fail)
     deck, results, text = bundled_outline().deck, load_bundled_results(), printed_words(capsys)
@@ -69,6 +70,7 @@ def test_bundled_talk_has_its_outline_captions_and_results(capsys, monkeypatch) 
     assert "n5 is a replica" not in text
 
 
+@pytest.mark.slow
 def test_a_later_start_names_its_part(capsys) -> None:
     assert re.match(r"═+ Part 3: [^═]* ═+ Slide 11: ", printed_words(capsys, "--slide", "11"))
 
@@ -81,6 +83,7 @@ def test_own_deck_has_no_notes_and_no_results_of_the_bundled_talk(capsys, tmp_pa
     assert not re.search("private|a label|Recorded results", text)
 
 
+@pytest.mark.slow
 def test_each_stored_picture_ends_a_demonstration_and_is_printed(capsys, monkeypatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     deck, pictures, text = bundled_outline().deck, load_bundled_pictures(), printed_words(capsys)
@@ -100,6 +103,7 @@ def test_picture_is_omitted_if_its_lines_would_break(width: int, is_printed: boo
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_stored_results_are_those_of_the_recording() -> None:
     stored = (load_bundled_results(), load_bundled_pictures())
     assert stored == await extract_from_recording(), "run: python -m tests.talk.recorded_results"

@@ -55,6 +55,7 @@ def handout_order(markdown: str) -> str:
     return order_in(checked(read(markdown))[1])
 
 
+@pytest.mark.slow
 def test_all_versions_show_the_failure_before_its_fix() -> None:
     deck = read(FAILURE_THEN_FIX)
     report, handout = checked(deck)
@@ -113,12 +114,14 @@ def test_text_that_a_picture_always_covers_is_kept() -> None:
     )
 
 
+@pytest.mark.slow
 def test_revealing_text_repeats_no_picture() -> None:
     cue = fenced("cue", "start nodes=3 answers=5\non enter\nsleep 2s")
     text = f"{TITLE}the_a\n<!-- pause -->\nthe_b\n\n{fenced('live', 'clients')}{cue}"
     assert handout_order(text) == "a picture b"
 
 
+@pytest.mark.slow
 def test_caption_that_was_never_displayed_is_omitted() -> None:
     cue = 'start nodes=3 answers=1\non enter\nsay "the_start"\nwait running = 9 within 1s\nsay "the_end"'
     assert handout_order(TITLE + fenced("cue", cue)) == "start"

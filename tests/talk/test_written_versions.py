@@ -85,6 +85,7 @@ def listed_results(section: str, heading: str, bullet: str) -> list[str]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_all_four_versions_state_the_same_results(tmp_path: Path) -> None:
     report, _screens = given_talk()
     piped = re.split(r"(?m)^Slide (?=\d+\b)", run_talk())
@@ -108,6 +109,7 @@ def test_all_four_versions_state_the_same_results(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_each_written_figure_of_the_main_talk_is_on_its_slide() -> None:
     report, screens = given_talk()
     compared = 0
@@ -120,6 +122,7 @@ def test_each_written_figure_of_the_main_talk_is_on_its_slide() -> None:
     assert compared > 5
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_no_caption_needs_its_picture() -> None:
     """The piped talk and the notebook print the captions without the pictures."""
@@ -139,6 +142,7 @@ def export_both(steps: str) -> tuple[str, str]:
     return page(report, collector.render_screenshots(), seed=1), render_notebook(report, seed=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("steps", "states_result"),
     [

@@ -99,6 +99,7 @@ async def test_s_restarts_the_stopped_node_and_r_walks_through_its_failure() -> 
         assert app.feed.playback.is_following_live
 
 
+@pytest.mark.slow
 async def test_r_without_a_failure_stays_live() -> None:
     app = dashboard(options=DashboardOptions(screen="events"))
     async with app.run_test(size=(80, 24)) as pilot:

@@ -38,6 +38,7 @@ def test_background_lightness_is_parsed_from_the_terminal_reply(answer: bytes, l
     assert parse_lightness(b"\x1b[?62c") is None
 
 
+@pytest.mark.slow
 def test_background_query_overlaps_other_work_and_restores_terminal_settings() -> None:
     ours, theirs = pty.openpty()
     before = termios.tcgetattr(theirs)
@@ -100,6 +101,7 @@ def test_c_locale_selects_ascii(monkeypatch: pytest.MonkeyPatch) -> None:
     assert not wants_ascii({"LC_ALL": "C", "PYTHONIOENCODING": "utf-8"})
 
 
+@pytest.mark.slow
 def test_dumb_terminal_gets_no_escape_sequences() -> None:
     ours, theirs = pty.openpty()
     ran = subprocess.run(

@@ -89,6 +89,7 @@ def diverged(draw: st.DrawFn, kind: TypeName) -> list[CrdtState]:
     return held
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", TYPES)
 def test_joins_commute_associate_and_are_idempotent(kind: TypeName) -> None:
     @given(diverged(kind))
@@ -104,6 +105,7 @@ def test_joins_commute_associate_and_are_idempotent(kind: TypeName) -> None:
     holds()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", TYPES)
 def test_reordered_and_duplicated_deltas_produce_the_full_state(kind: TypeName) -> None:
     @settings(suppress_health_check=[HealthCheck.large_base_example])

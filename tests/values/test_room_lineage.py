@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -21,6 +22,7 @@ openings = st.builds(make_opening, st.integers(1, 2**48), st.sampled_from("abc")
 opening_lists = st.lists(openings, max_size=20).map(tuple)
 
 
+@pytest.mark.slow
 @given(opening_lists)
 def test_tombstone_keeps_the_latest_closes(closed) -> None:
     content_type = encode_tombstone_type(join_closes(closed))
@@ -29,6 +31,7 @@ def test_tombstone_keeps_the_latest_closes(closed) -> None:
     assert decode_tombstone_type(sibling.content_type) == join_closes(closed)[:CLOSED_MAX]
 
 
+@pytest.mark.slow
 @given(st.lists(openings, min_size=1, max_size=9), opening_lists, openings)
 def test_close_covers_every_opening_however_many_closes_are_known(own, closed, current) -> None:
     lineage = merge_lineages([Lineage((opening,)) for opening in own], join_closes(closed))

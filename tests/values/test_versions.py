@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -91,6 +92,7 @@ def run_script(script: list[tuple[str, int, int | None]]) -> Replicas:
     return world
 
 
+@pytest.mark.slow
 @given(steps)
 def test_merge_commutes_associates_and_is_idempotent_over_diverged_replicas(
     script: list[tuple[str, int, int | None]],
@@ -103,6 +105,7 @@ def test_merge_commutes_associates_and_is_idempotent_over_diverged_replicas(
     assert contains_or_supersedes(merge(a, b), a)
 
 
+@pytest.mark.slow
 @given(steps)
 def test_write_survives_until_a_client_that_observed_it_replaces_it(
     script: list[tuple[str, int, int | None]],

@@ -1,5 +1,7 @@
 """Tests that garbling changes messages, but not the strings that programs parse."""
 
+import pytest
+
 from tests.wording.garble import garble_source
 
 SOURCE = """
@@ -32,6 +34,7 @@ def test_logic_that_reads_a_message_breaks():
     assert (names["FOUND_BY_SEARCH"], names["FOUND_BY_PATTERN"]) == (False, False)
 
 
+@pytest.mark.slow
 def test_codes_flags_and_protocol_text_are_kept():
     names = run_garbled()
     assert (names["HEADER"], names["CODE"]) == ("Bearer realm", "member-away")

@@ -20,6 +20,7 @@ def tried(options: Options, workload: Workload, flush_ms: int = 20, given: bool 
     return result
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.slow), 2])
 @pytest.mark.parametrize("workload", get_args(Workload))
 def test_workload_is_valid_and_totally_available_during_partitions(
@@ -39,6 +40,7 @@ def test_workload_is_valid_and_totally_available_during_partitions(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_broadcasts_during_a_long_partition_are_delivered_after_it_heals() -> None:
     shape = Options(
         seed=7, nodes=7, rate=40, latency_ms=50, seconds=40, partition=True, interval_s=30
@@ -46,6 +48,7 @@ def test_broadcasts_during_a_long_partition_are_delivered_after_it_heals() -> No
     assert tried(shape, "broadcast").valid
 
 
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_history() -> None:
     shape = Options(seed=3, nodes=4, rate=40, latency_ms=20, seconds=8, partition=True)
     assert run(shape, "broadcast").history == run(shape, "broadcast").history
@@ -71,6 +74,7 @@ def figures(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_broadcast_meets_the_gossip_glomers_3d_limits() -> None:
     """Fly.io's broadcast challenge uses 25 nodes, 100 ms of latency and 100 requests per second."""
     result = figures(flush_ms=20)
@@ -80,6 +84,7 @@ def test_broadcast_meets_the_gossip_glomers_3d_limits() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_broadcast_with_longer_batching_meets_the_gossip_glomers_3e_limits() -> None:
     """The limits on messages and latency come from challenge 3e of Fly.io's Gossip Glomers."""
     result = figures(flush_ms=100)
@@ -89,6 +94,7 @@ def test_broadcast_with_longer_batching_meets_the_gossip_glomers_3e_limits() -> 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("topology", "latency", "messages", "median", "most"),
     [("grid", 100, 27.81, 452, 791), ("tree4", 100, 11.99, 386, 505), ("line", 10, 12.01, 86, 224)],

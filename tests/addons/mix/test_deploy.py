@@ -55,6 +55,7 @@ def check_deploy(folder: Path, announce: str, *, status: int) -> dict[str, Any]:
     return json.loads(ran.stdout)
 
 
+@pytest.mark.mix
 @pytest.mark.parametrize("repetition", [1, *REPEATED])
 def test_compatible_deploy_passes_despite_the_usual_errors(tmp_path: Path, repetition: int) -> None:
     del repetition

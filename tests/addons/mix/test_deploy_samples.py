@@ -84,6 +84,7 @@ def test_call_that_crashes_an_old_coordinator_fails_in_the_rollback(deploy: Depl
     assert (len(result["injected"]), result["workload"]["unreadable"]) == (4, 0)
 
 
+@pytest.mark.mix
 @pytest.mark.sweep
 def test_conflict_in_the_rollback_is_only_reported_without_strict(deploy: Deploy) -> None:
     result = deploy("accepts_call sends_call", "--timeout 12")
@@ -91,6 +92,7 @@ def test_conflict_in_the_rollback_is_only_reported_without_strict(deploy: Deploy
     assert "FunctionClauseError" in result["summary"]
 
 
+@pytest.mark.mix
 @pytest.mark.sweep
 def test_sound_changes_pass_in_both_directions(deploy: Deploy) -> None:
     result = deploy("accepts_call global_name")
@@ -99,6 +101,7 @@ def test_sound_changes_pass_in_both_directions(deploy: Deploy) -> None:
     assert result["rollback"]["injected"] == [f"roll back {N1}", f"roll back {N2}"]
 
 
+@pytest.mark.mix
 @pytest.mark.sweep
 @pytest.mark.parametrize(
     ("change", "outcome"), [("schema", "not-started"), ("row_format", "new-data")]
@@ -112,6 +115,7 @@ def test_data_that_the_old_version_cannot_use_only_ends_the_rollback(
     assert f"roll back {N2}" not in result["rollback"]["injected"]
 
 
+@pytest.mark.mix
 @pytest.mark.sweep
 def test_deliberate_stop_in_init_is_reported_but_passes_a_strict_check(deploy: Deploy) -> None:
     result = deploy("init_stop")
@@ -121,6 +125,7 @@ def test_deliberate_stop_in_init_is_reported_but_passes_a_strict_check(deploy: D
     assert stop in result["summary"]
 
 
+@pytest.mark.mix
 @pytest.mark.sweep
 def test_broken_discovery_fails_after_the_last_upgrade(deploy: Deploy) -> None:
     result = deploy("misspelt_variable", "--strict --timeout 12")
@@ -128,6 +133,7 @@ def test_broken_discovery_fails_after_the_last_upgrade(deploy: Deploy) -> None:
     assert (result["failures"][0]["fault"], result["rollback"]) == (f"upgrade {N2}", None)
 
 
+@pytest.mark.mix
 @pytest.mark.sweep
 def test_separated_versions_and_a_vanished_exception_are_only_mentioned(
     deploy: Deploy, tmp_path: Path
@@ -140,6 +146,7 @@ def test_separated_versions_and_a_vanished_exception_are_only_mentioned(
     assert "File.Error" in vanished
 
 
+@pytest.mark.mix
 @pytest.mark.sweep
 def test_every_crash_in_a_log_file_is_counted(deploy: Deploy, tmp_path: Path) -> None:
     result = deploy("notification")
@@ -152,6 +159,7 @@ def test_every_crash_in_a_log_file_is_counted(deploy: Deploy, tmp_path: Path) ->
     assert problem["count"] <= 1.1 * in_file
 
 
+@pytest.mark.mix
 @pytest.mark.sweep
 def test_last_old_node_keeps_its_version_while_it_stops_and_can_retire_a_name(
     deploy: Deploy,
@@ -165,6 +173,7 @@ def test_last_old_node_keeps_its_version_while_it_stops_and_can_retire_a_name(
     assert any(":leader" in text for text in result["unverified"])
 
 
+@pytest.mark.mix
 @pytest.mark.sweep
 def test_retired_name_fails_a_strict_check(deploy: Deploy) -> None:
     result = deploy("no_leader", "--strict --timeout 12 --env LEADER=yes")

@@ -96,6 +96,7 @@ def split_run(findings: tuple[Finding, ...] = (), processes: tuple[NamedProcess,
     return run
 
 
+@pytest.mark.slow
 def test_converged_waits_for_a_disagreement_that_the_fault_left() -> None:
     run = split_run()
     run.lab(FaultHealed("partition", C, (A, B)))
@@ -110,6 +111,7 @@ def test_converged_waits_for_a_disagreement_that_the_fault_left() -> None:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unconfirmed", [{"measuring": True}, {"pending": (HORDE,)}])
 def test_converged_waits_for_a_problem_that_is_being_confirmed(unconfirmed: dict[str, Any]) -> None:
     run = split_run()
@@ -125,6 +127,7 @@ def test_converged_waits_for_a_problem_that_is_being_confirmed(unconfirmed: dict
     assert "✓ Converged" in run.screen("overview"), "a later problem isn't a part of the incident"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("paused", [(C,), (B, C)])
 def test_paused_node_is_dead_only_in_the_opinion_of_its_peers(paused: tuple[NodeId, ...]) -> None:
     run = Run()
@@ -175,6 +178,7 @@ def test_stopped_node_gets_the_step_that_ends_the_fault(
     assert f"Action needed: {step} {C}." in run.screen("overview")
 
 
+@pytest.mark.slow
 def test_alarms_are_cleared_in_the_words_that_raised_them() -> None:
     twice = Finding("owners-disagree", "9 names run twice", nodes=(A, C), subcode="twice")
     other = replace(twice, impact=":scheduler runs twice")
@@ -185,6 +189,7 @@ def test_alarms_are_cleared_in_the_words_that_raised_them() -> None:
     assert run.texts("cleared") == run.texts("alarm")
 
 
+@pytest.mark.slow
 def test_alarm_about_a_killed_node_lasts_until_the_node_responds() -> None:
     run = Run()
     for state in ("gone", "starting"):
@@ -223,6 +228,7 @@ def test_otp_explains_only_duplicates_in_global(
     assert run.timeline.has_only_global_duplicates is is_otp
 
 
+@pytest.mark.slow
 def test_name_that_was_handed_over_is_still_expected() -> None:
     run = Run()
     run.poll(processes=(NamedProcess(":global", ":job", C),))
@@ -247,6 +253,7 @@ def test_young_name_is_reported_only_if_it_vanishes(fate: str) -> None:
     assert names == ([":invoices"] if fate == "vanishes" else [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ran_on_new_node", [False, True])
 def test_only_a_name_that_no_new_node_registered_can_be_retired(ran_on_new_node: bool) -> None:
     run = Run()
@@ -279,6 +286,7 @@ def test_failure_names_the_missing_process() -> None:
     assert ":invoices" in run.timeline.unsettled_reason()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("host", "outages"), [(C, [(C, 3.0)]), (A, [])])
 def test_name_that_waits_for_its_own_node_is_noted(host: NodeId, outages: list[object]) -> None:
     run = Run()
@@ -290,6 +298,7 @@ def test_name_that_waits_for_its_own_node_is_noted(host: NodeId, outages: list[o
     assert [(each.last_node, each.seconds) for each in run.timeline.outages.values()] == outages
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("registry", [":global", "MyShop.Checkout.CartRegistry"])
 @pytest.mark.parametrize("count", [1, 2, 50])
 def test_verdict_about_duplicates_names_the_node_that_is_cut_off(registry: str, count: int) -> None:
@@ -320,6 +329,7 @@ def test_unknown_fault_gets_examples_instead_of_a_shortcut() -> None:
         parse_planned_fault(parse_fault_plan([["5", "explode", "n1"]], 10**9)[0], ["n1"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("separated", "hosts", "settles"),
     [((C,), (A, C), True), ((), (A,), False), ((C,), (A, B), False)],

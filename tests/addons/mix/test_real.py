@@ -82,6 +82,7 @@ def test_start_error_is_shown_as_mix_printed_it(tmp_path: Path) -> None:
     assert "NO_SUCH_URL" in ran.stderr
 
 
+@pytest.mark.smoke
 def test_umbrella_recovers_from_a_kill_and_is_recorded(tmp_path: Path) -> None:
     project = write_project(tmp_path / "app", ":prod = Mix.env()", umbrella=True)
     faults = f"--inject 0 kill n2 --inject 1 start b --timeout {WITHIN_S}"
@@ -96,6 +97,7 @@ def test_umbrella_recovers_from_a_kill_and_is_recorded(tmp_path: Path) -> None:
         assert recording.status().nodes == ("a@web", "b@web")
 
 
+@pytest.mark.smoke
 def test_process_that_never_comes_back_fails_the_check(tmp_path: Path) -> None:
     only_on_n2 = """
     if System.get_env("MASTERLESS_NODE") == "2",

@@ -126,6 +126,7 @@ def test_sound_form_passes_one_fault_and_its_shared_files_are_reported(
     assert result["shared_files"]["count"] >= result["workload"]["acknowledged"]
 
 
+@pytest.mark.mix
 @pytest.mark.sweep
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("sample", FAILURES)
@@ -134,6 +135,7 @@ def test_broken_form_fails_the_standard_series(sample: str, check: Check) -> Non
     assert_fails_for_its_defect(check(sample, "broken", node, ""), sample, node)
 
 
+@pytest.mark.mix
 @pytest.mark.sweep
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("seed", range(5))

@@ -69,6 +69,7 @@ def until(end_s: float, first: Shares, then: Shares) -> Shares:
 HEALTHY, DOWN = always(0, 0, 0), always(1, 1, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rate", [2, 10])
 @pytest.mark.parametrize(
     "shares",
@@ -85,6 +86,7 @@ def test_application_that_always_refuses_some_writes_passes_a_series(
     assert failed_runs <= 0.02 * RUNS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rate", [2, 10])
 @pytest.mark.parametrize(
     ("before", "after"),

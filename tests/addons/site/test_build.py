@@ -61,6 +61,7 @@ def test_nothing_outside_the_directory_is_written_or_deleted(tmp_path: Path) -> 
     assert sorted(path.name for path in tmp_path.iterdir()) == ["outside", "site"]
 
 
+@pytest.mark.slow
 def test_a_download_is_verified_and_cached(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with ZipFile(wheel := tmp_path / "a.whl", "w") as archive:
         archive.writestr("a.py", "1")
@@ -91,6 +92,7 @@ def test_a_missing_tool_is_named(
         fetch_package(PinnedPackage(tool, "a", "1", "0" * 64), print)
 
 
+@pytest.mark.slow
 def test_bad_arguments_are_reported_before_the_build(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -139,6 +141,7 @@ def test_a_file_in_the_way_is_reported_before_the_build(
     assert f"{tmp_path / file} " in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_failing_lesson_is_reported_before_the_build(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -164,6 +167,7 @@ def test_a_damaged_line_of_the_record_is_ignored(tmp_path: Path) -> None:
     assert contents(tmp_path) == {"a": b"1"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("error", [KeyboardInterrupt(), CommandError("no npm", 1)])
 def test_a_build_that_stops_does_not_wait_for_the_manual(
     error: BaseException, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -200,6 +204,7 @@ def test_truncated_bytecode_is_compiled_again(
     assert precompile.cached_bytecode("a.py", b"a = 1").stat().st_size > length
 
 
+@pytest.mark.slow
 def test_the_loading_picture_shows_the_value_on_its_three_replicas() -> None:
     texts = list(ElementTree.fromstring(build._render_loading_picture()).itertext())
     assert {"n1", "n2", "n3", "n4", "n5"} <= set(texts)

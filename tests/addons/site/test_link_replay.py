@@ -29,6 +29,7 @@ def open_link(actions: str) -> tuple[WatchSession, LinkReplay]:
     return session, LinkReplay(session, link)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("actions", [STORY, STEPS], ids=["story", "steps"])
 def test_each_action_is_shown_for_seconds_in_the_same_run(actions: str) -> None:
     session, replay = open_link(actions)
@@ -44,6 +45,7 @@ def test_each_action_is_shown_for_seconds_in_the_same_run(actions: str) -> None:
     assert_same_run(actions, session, facts)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("actions", [STORY, STEPS], ids=["story", "steps"])
 def test_each_action_waits_while_the_replay_is_paused(actions: str) -> None:
     session, replay = open_link(actions)

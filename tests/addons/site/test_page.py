@@ -72,6 +72,7 @@ async def test_the_dashboard_offers_no_menu_and_its_key_says_why() -> None:
         await visit.until(lambda: "buttons" in visit.status.notice)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("page", "fragment"), SCENARIOS, ids=[page for page, _ in SCENARIOS])
 async def test_a_scenario_shows_what_the_manual_promises(page: str, fragment: str) -> None:
     async with visiting(fragment) as visit:
@@ -167,6 +168,7 @@ async def test_a_link_from_an_earlier_front_page_keeps_its_background_clients() 
         assert (setup.partitions, setup.answers_per_s) == (8, 40)
 
 
+@pytest.mark.long
 async def test_a_link_says_that_it_is_replaying_until_its_last_action_was_shown() -> None:
     async with visiting(f"{MILK}&do=5.5+kill+n5&do=5.6+start+n5") as visit:
         await visit.until(lambda: cluster_cards.REPLAYING not in visit.status.notice)
@@ -175,12 +177,14 @@ async def test_a_link_says_that_it_is_replaying_until_its_last_action_was_shown(
         assert list(dict.fromkeys(titles))[-2:] == ["Kill n5", "Start n5"]
 
 
+@pytest.mark.long
 async def test_a_link_with_a_failure_ends_with_the_offer_of_a_walk() -> None:
     async with visiting(f"{MILK}&at=5&do=5.5+kill+n5") as visit:
         await visit.until(lambda: cluster_cards.REPLAYING not in visit.status.notice)
         assert "replay" in [button.id for button in visit.status.groups[-1].buttons]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("button", ["freeze", "replay"])
 async def test_a_link_says_that_it_is_paused_until_the_visitor_returns(button: str) -> None:
     async with visiting(f"{MILK}&do=5.1+kill+n5&do=7+start+n5") as visit:
@@ -305,6 +309,7 @@ async def test_the_ring_shows_a_cut_link_until_it_is_healed() -> None:
         assert not any(visit.shows("is cut|cut to", size) for size in SIZES)
 
 
+@pytest.mark.long
 async def test_the_tutorial_opens_the_first_unfinished_lesson_and_back_returns() -> None:
     async with visiting("#seed=2") as visit:
         tutorial.PROGRESS_FILE.write_text("1-saved\n")

@@ -80,6 +80,7 @@ async def test_rejected_password_is_sent_once(password: str, requests: int) -> N
     assert {isinstance(r, PollError) and not r.retry for r in results} == {password == "wrong"}
 
 
+@pytest.mark.slow
 async def test_tls_to_a_plain_server_is_a_tls_error() -> None:
     async with serving(tls=client_context("", "", "")) as (client, address, _):
         with pytest.raises(PollError) as caught:

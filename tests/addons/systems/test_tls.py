@@ -130,6 +130,7 @@ async def test_watch_notices_a_new_certificate_while_its_connection_stays_open(
     assert results(log) == expected
 
 
+@pytest.mark.slow
 async def test_rejection_is_an_alarm_only_between_verified_certificates(tmp_path) -> None:
     (tmp_path / "other").mkdir()
     trusted, untrusted = certificate(tmp_path), certificate(tmp_path / "other")

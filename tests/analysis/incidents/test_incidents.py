@@ -107,6 +107,7 @@ def test_suspected_stage_lists_the_suspecting_nodes_and_the_deadline() -> None:
     assert suspected.due == KILLED + 910 * MS
 
 
+@pytest.mark.slow
 def test_dead_stage_ends_when_the_last_live_node_learns_of_the_death() -> None:
     spreading = incident_at(KILLED + 960 * MS).stage("dead")
     assert wait_of(spreading) == "gossip n1 n5"
@@ -115,6 +116,7 @@ def test_dead_stage_ends_when_the_last_live_node_learns_of_the_death() -> None:
     assert dead.witness == "n5"
 
 
+@pytest.mark.slow
 def test_earliest_death_declaration_counts_even_if_it_arrives_last() -> None:
     reported = [fact for fact in story() if fact.at < KILLED + 5 * SECOND]
     deaths = [
@@ -138,12 +140,14 @@ def test_hints_are_counted_while_they_accumulate() -> None:
     assert wait_of(hints) == "hints-stored n1 n3 n5"
 
 
+@pytest.mark.slow
 def test_restarted_node_is_back_when_all_live_nodes_mark_it_alive() -> None:
     back = incident_at(STARTED + 320 * MS).stage("back")
     assert (back.began - STARTED, wait_of(back)) == (110 * MS, "gossip n2 n5")
     assert incident_at(STARTED + 500 * MS).stage("back").ended == STARTED + 399 * MS
 
 
+@pytest.mark.slow
 def test_hint_delivery_stage_reports_the_remaining_hints_and_their_nodes() -> None:
     returned = incident_at(STARTED + 700 * MS).stage("returned")
     assert wait_of(returned) == "hints-delivered n1 n3 n5"
@@ -151,6 +155,7 @@ def test_hint_delivery_stage_reports_the_remaining_hints_and_their_nodes() -> No
     assert returned.count == 48
 
 
+@pytest.mark.slow
 def test_incident_closes_when_all_nodes_agree_again() -> None:
     incident = only(story())
     assert incident.ended == incident.stage("trees clean").ended == incident.stage("one view").ended
@@ -162,6 +167,7 @@ def test_incident_closes_when_all_nodes_agree_again() -> None:
     assert not any(s.waiting_on or wait_of(s) for s in incident.stages)
 
 
+@pytest.mark.slow
 def test_trees_are_clean_once_all_replica_pairs_are_compared_and_equal() -> None:
     returned = incident_at(STARTED + 1_600 * MS).stage("returned").ended
     early = incident_at(STARTED + 1_700 * MS)
@@ -185,6 +191,7 @@ def incident_with_differing_replica() -> Incident:
     return only([unlike(fact) for fact in story()])
 
 
+@pytest.mark.slow
 def test_differing_replica_keeps_the_incident_open() -> None:
     incident = incident_with_differing_replica()
     assert not incident.ended
@@ -214,6 +221,7 @@ def test_silent_and_hints_stages_take_their_causes_from_milestones() -> None:
     assert later.stage("hints").causes == later.milestone("fallback write").causes
 
 
+@pytest.mark.slow
 def test_missed_probe_before_the_first_suspicion_is_added_to_the_incident() -> None:
     unknown = [f for f in story() if f.node != LAB]
     assert incident_log_of(unknown, KILLED + 290 * MS).incidents == ()
@@ -223,11 +231,13 @@ def test_missed_probe_before_the_first_suspicion_is_added_to_the_incident() -> N
     assert incident.milestone("missed probe").at == KILLED + 280 * MS
 
 
+@pytest.mark.slow
 def test_a_refused_connection_needs_no_missed_probe() -> None:
     facts = [f for f in story() if not isinstance(f.payload, ProbeMissed)]
     assert only(facts).milestone("missed probe").at == 0
 
 
+@pytest.mark.slow
 def test_first_fallback_write_is_dated_by_the_next_pulse_without_hint_facts() -> None:
     facts = [f for f in story() if not isinstance(f.payload, HintStored)]
     first = only(facts).milestone("fallback write")
@@ -235,6 +245,7 @@ def test_first_fallback_write_is_dated_by_the_next_pulse_without_hint_facts() ->
     assert first.count == 0
 
 
+@pytest.mark.slow
 def test_earlier_milestone_that_arrives_late_replaces_the_recorded_one() -> None:
     facts = list(story())
     missed = next(f for f in facts if isinstance(f.payload, ProbeMissed))
@@ -264,6 +275,7 @@ def test_rebuild_stage_reports_the_transferring_nodes_and_the_amount() -> None:
     assert "30" in extract_data(rebuilt.waiting_on)
 
 
+@pytest.mark.slow
 def test_removed_member_that_returns_reopens_its_incident() -> None:
     facts = list(removed_story())
     closed = only(facts)
@@ -278,6 +290,7 @@ def test_removed_member_that_returns_reopens_its_incident() -> None:
     assert opened.stage("back").began == at
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("away", [30 * SECOND, 300 * MS], ids=["long", "until all but agreed"])
 def test_one_view_stage_of_a_returned_member_excludes_its_downtime(
     away: int,
@@ -496,6 +509,7 @@ def test_accusation_from_the_minority_side_opens_no_incident() -> None:
     assert [i.subjects for i in incident_log_of([*facts, reported]).incidents] == [("n1", "n2")]
 
 
+@pytest.mark.slow
 def test_second_kill_closes_the_incident_of_the_previous_epoch() -> None:
     facts = [f for f in story() if f.at <= STARTED + 700 * MS]
     again = Fact(LAB, START + 1, 1, STARTED + 800 * MS, 0, FaultInjected("kill", N4))
@@ -520,6 +534,7 @@ def test_number_of_retained_incidents_is_bounded() -> None:
 # --- invariants ------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("build_facts", [story, removed_story, paused_story, split_story])
 def test_stages_never_end_before_they_begin_or_wait_after_they_end(build_facts: Tell) -> None:
     book = IncidentLog()

@@ -38,6 +38,7 @@ def test_packet_loss_is_one_incident(percent: int, seed: int) -> None:
     assert incidents[0].stage("back").began - incidents[0].began == 12 * SECOND
 
 
+@pytest.mark.slow
 def test_delay_of_every_node_is_one_incident() -> None:
     assert outline(incidents_of(facts_of(*ALL_SLOW, 4, nodes=3))) == [("", "delay", False)]
 
@@ -60,15 +61,18 @@ def test_observer_that_connects_later_learns_of_the_loss(
     assert outline(incidents_of(snapshots)) == expected
 
 
+@pytest.mark.slow
 def test_delay_of_one_node_is_an_incident_of_that_node() -> None:
     assert {each.subject for each in incidents_of(facts_of(ALL_SLOW[0], 4, nodes=3))} == {"n1"}
 
 
+@pytest.mark.slow
 def test_incident_continues_through_a_new_amount_and_a_new_node() -> None:
     (incident,) = incidents_of(facts_of("lose 20%", 1, "lose 40%", 1, "add", 2, nodes=3))
     assert (incident.is_network_wide, incident.stage("back").began) == (True, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill", "pause", "isolate"])
 def test_node_that_fails_during_packet_loss_has_its_own_incident(fault: str) -> None:
     incidents = incidents_of(facts_of("lose 40%", 1, f"{fault} n3", 2))
@@ -89,6 +93,7 @@ def unannounced_incidents(*steps: str | int, nodes: int = 5, seed: int = 1) -> t
     return incidents_of([fact for fact in facts if not isinstance(fact.payload, announcements)])
 
 
+@pytest.mark.slow
 def test_unannounced_packet_loss_is_inferred() -> None:
     assert outline(unannounced_incidents("lose 40%", 4)) == [("", "", False)]
 

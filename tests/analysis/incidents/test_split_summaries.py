@@ -38,6 +38,7 @@ def split_cluster() -> ObservedCluster:
     return ObservedCluster(NOW, nodes, live_nodes=frozenset(nodes))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_announced", [True, False])
 def test_reused_summaries_give_the_same_incidents_as_new_ones(is_announced: bool) -> None:
     kinds = LOGGED_KINDS if is_announced else LOGGED_KINDS - {FaultInjected, FaultHealed}

@@ -12,6 +12,7 @@ from tests.tui.rooms_story import settled
 from tests.tui.story import N4, START
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("heard_after_us", "is_lost"),
     [(0, False), (1, True), (CONTACT_US, True), (CONTACT_US + 1, False)],

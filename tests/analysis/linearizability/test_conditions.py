@@ -56,6 +56,7 @@ def random_operation(rng: Random) -> ClientOperation:
     return expecting(change, *observed) if roll < 0.7 else change
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_verdict_and_counterexample_match_brute_force_search(seed):
     rng = Random(seed)
@@ -70,6 +71,7 @@ def test_verdict_and_counterexample_match_brute_force_search(seed):
     assert answers == {"yes", "no"}
 
 
+@pytest.mark.slow
 def test_late_anomaly_is_found_among_many_unknown_outcomes():
     history = [write("v0", 1, 2)]
     for number in range(1, 200):

@@ -212,6 +212,7 @@ def test_final_values_are_included_in_the_check() -> None:
 # --- properties --------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("deletes", [0.0, 0.1])
 def test_history_of_a_correct_register_is_linearizable(deletes: float) -> None:
     for seed in range(60):
@@ -277,6 +278,7 @@ def histories(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
     return story(*operations)
 
 
+@pytest.mark.slow
 @given(histories())
 def test_verdict_matches_brute_force_search(operations: tuple[ClientOperation, ...]) -> None:
     truth = has_an_order(operations)
@@ -308,6 +310,7 @@ def unique(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
     return story(*operations)
 
 
+@pytest.mark.slow
 @given(unique())
 def test_contradiction_check_matches_the_search_for_unique_values(
     operations: tuple[ClientOperation, ...],
@@ -326,6 +329,7 @@ def test_contradiction_check_matches_the_search_for_unique_values(
 # --- long histories ----------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("deletes", [0.0, 0.1])
 def test_two_thousand_operations_of_eight_clients_are_linearizable(deletes: float) -> None:
     seed = 3
@@ -336,6 +340,7 @@ def test_two_thousand_operations_of_eight_clients_are_linearizable(deletes: floa
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_anomalies_late_in_a_long_history_are_found() -> None:
     seed = 4
     print(f"seed {seed}")

@@ -28,6 +28,7 @@ TESTS_BY_SOURCE: Final = {
     "tui/status/state/requirements.py": "tests/tui/status/state/test_requirements.py",
     "tui/routes": "tests/tui/routes",
 }
+SELECTION = ("-m", "not long and not real and not sweep", "--hypothesis-profile", "quick")
 
 
 def build_parser() -> argparse.ArgumentParser:
@@ -53,7 +54,7 @@ def build_parser() -> argparse.ArgumentParser:
         nargs="+",
         default=list(TESTS_BY_SOURCE.values()),
         metavar="PATH",
-        help="Tests to run (default: the quick tests of the protocol code)",
+        help="Tests to run (default: those of the protocol code, except for long and real ones)",
     )
     parser.add_argument(
         "--only",
@@ -97,7 +98,9 @@ def main() -> int:
     switches.install()
     runner = Runner(switches)
     with TemporaryDirectory() as scratch:
-        status = pytest.main([*options.tests, "-qq", f"--basetemp={scratch}/tests"], [runner])
+        status = pytest.main(
+            [*options.tests, *SELECTION, "-qq", f"--basetemp={scratch}/tests"], [runner]
+        )
     if status:
         return status
     for kind in options.kinds:

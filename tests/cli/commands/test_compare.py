@@ -46,6 +46,7 @@ def test_command_accepts_every_schedule_and_architecture() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.wording
 def test_table_has_an_availability_strip_and_a_verdict_per_architecture() -> None:
     ran = run("--faults", "kill-master", "--architecture", "masterless", "single")
@@ -117,6 +118,7 @@ def test_wording_of_invalid_arguments(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_interrupt_stops_the_command_and_its_workers() -> None:
     words = ("--architecture", "masterless", "--for", "30s", "--jobs", "1")
     command = [sys.executable, str(ROOT / "masterless.py"), "compare", *words]
@@ -139,6 +141,7 @@ def _parent(entry: Path) -> int:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_lost_write_is_a_violation_only_if_the_architecture_guarantees_durability() -> None:
     found = compare_architectures("pause-master", 2, ("single", "masterless"))
     assert all_safety_violations(found) == []
@@ -175,6 +178,7 @@ def test_table_fits_the_given_width(width: int) -> None:
     assert any("▼" in line and "▲" in line for line in lines)
 
 
+@pytest.mark.slow
 def test_strip_shows_no_success_while_requests_wait_for_a_paused_master() -> None:
     found = compare_architectures("pause-master", 1, ("single",)).rows[0]
     outage = found.measures.longest_outage
@@ -183,6 +187,7 @@ def test_strip_shows_no_success_while_requests_wait_for_a_paused_master() -> Non
     assert set(availability_chart(found.service_timeline, 18_000_000, 18)[seconds]) == {"▁"}
 
 
+@pytest.mark.slow
 def test_strip_shows_a_single_failure_among_many_successes() -> None:
     found = compare_architectures("kill-master", 2, ("single",)).rows[0]
     drawn = availability_chart(found.outcome_timeline, 18_000_000, 18)
@@ -191,6 +196,7 @@ def test_strip_shows_a_single_failure_among_many_successes() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.wording
 def test_svg_export_has_the_full_verdict_of_each_selected_architecture(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -231,6 +237,7 @@ async def test_html_export_fits_a_phone_screen(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_pair_is_exported_with_every_step_claim_and_number(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

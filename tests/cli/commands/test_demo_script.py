@@ -56,6 +56,7 @@ def test_an_invalid_fault_starts_no_node(arguments: str, monkeypatch: pytest.Mon
     start.assert_not_called()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settled_at", "duration_s", "end"), [(20, None, 22), (999, None, 14 + TIMEOUT_S), (999, 5, 15)]
 )
@@ -75,12 +76,14 @@ async def test_a_failed_fault_fails_the_run_at_its_end(monkeypatch: pytest.Monke
     assert demo.injected == [(12, "add")]
 
 
+@pytest.mark.slow
 async def test_an_unhealthy_cluster_gets_no_fault(monkeypatch: pytest.MonkeyPatch) -> None:
     demo = FakeDemo(monkeypatch)
     demo.healthy_at = 999
     assert (await demo.run("1 add"), demo.injected) == (1, [])
 
 
+@pytest.mark.slow
 async def test_an_unfinished_audit_fails_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     demo = FakeDemo(monkeypatch)
     demo.check_lost_writes = asyncio.Event().wait

@@ -9,6 +9,8 @@ from tests.cli.scenarios import stage_reply
 from tests.streams.pipeline_world import declare, stage, three, world_of
 from tui.cli.text.flow import PipelineMonitor, merge_pipeline_reports, stalled_pipelines
 
+pytestmark = pytest.mark.slow
+
 
 def report_of(world, spec):
     replies = {}

@@ -48,6 +48,7 @@ def test_help_lists_every_page(capsys: pytest.CaptureFixture[str]) -> None:
     assert set(manual_pages.page_files()) - set(re.findall(r"[\w/-]+", listing)) == {"index"}
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("installed_manual")
 @pytest.mark.parametrize(
     ("topic", "expected"),
@@ -69,6 +70,7 @@ def test_help_resolves_pages_commands_and_terms(
     assert expected in run(capsys, "help", topic)
 
 
+@pytest.mark.slow
 def test_help_shows_only_the_section_of_an_anchor(capsys: pytest.CaptureFixture[str]) -> None:
     page = "elixir/mix"
     assert masterless.main(["help", "docs/elixir/mix.md#follow-your-applications-messages"]) == 0
@@ -91,6 +93,7 @@ def test_help_rejects_a_long_text_without_repeating_it(capsys: pytest.CaptureFix
     assert "node50" not in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_a_page_takes_precedence_over_the_plural_of_a_term(
     capsys: pytest.CaptureFixture[str],
@@ -100,6 +103,7 @@ def test_a_page_takes_precedence_over_the_plural_of_a_term(
     assert "masterless help key " in page
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("topic", [(), ("quorum",), ("terms",), ("window",)])
 def test_help_wraps_to_a_narrow_terminal(
     topic: tuple[str, ...], capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
@@ -115,6 +119,7 @@ def test_links_become_the_command_that_shows_the_linked_page() -> None:
     assert adapt_for_terminal(text, "m", "concepts/quorum") == shown
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_misspelled_argument_gets_a_suggestion(
     capsys: pytest.CaptureFixture[str],
@@ -126,6 +131,7 @@ def test_misspelled_argument_gets_a_suggestion(
     assert "did you mean room" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "page"),
     [
@@ -163,6 +169,8 @@ def test_search_ranks_headings_first_and_ignores_markup(tmp_path: Path) -> None:
     assert headings("hidden") == headings("olling") == headings("(.*") == headings(" ") == []
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
 def test_each_shell_parses_its_completion_script(
@@ -182,6 +190,7 @@ def test_files_and_folders_are_completed(capsys: pytest.CaptureFixture[str]) -> 
     assert "_shtab_masterless_status___password_file_COMPGEN=_shtab_compgen_files" in script
 
 
+@pytest.mark.slow
 def test_bash_completes_an_address_beyond_its_colon(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -66,6 +66,7 @@ def test_report_contains_no_credentials_and_no_markup_from_a_server() -> None:
     assert r"\<b\>a\|b" in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("path", "status", "subject"),
     [(REDIS, 1, "r24702"), (TESTS / "tui/export/elixir.rec", 0, "c@127.0.0.1")],
@@ -78,6 +79,7 @@ def test_recording_of_an_external_system_lists_its_failure(path, status, subject
     assert "hints" not in [stage["name"] for stage in incident["stages"]]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_failover_report_covers_the_whole_outage(capsys) -> None:
     main(["incidents", str(REDIS), "--markdown"])
@@ -111,6 +113,7 @@ def test_title_of_an_open_incident_is_the_lead_of_status_within_one_row() -> Non
     assert "## newer" in incident_report(history, [])
 
 
+@pytest.mark.slow
 def test_text_omits_the_state_of_an_explained_node_and_json_keeps_it(capsys) -> None:
     main(["incidents", str(REDIS), "--json"])
     impacts = json.loads(capsys.readouterr().out)["impacts"]
@@ -143,6 +146,7 @@ def test_brief_state_of_a_node_is_omitted_only_if_another_follows() -> None:
     assert "e1 is dead" in text
 
 
+@pytest.mark.slow
 def test_long_timeline_keeps_the_failover_in_its_middle() -> None:
     with Recording(REDIS) as recording:
         history = read_history(recording)
@@ -153,6 +157,7 @@ def test_long_timeline_keeps_the_failover_in_its_middle() -> None:
     assert takeover.text in "".join(incident_report(history, []))
 
 
+@pytest.mark.slow
 def test_plain_text_uses_the_stage_names_of_the_system(capsys) -> None:
     main(["incidents", str(REDIS)])
     words = capsys.readouterr().out.split()
@@ -160,6 +165,7 @@ def test_plain_text_uses_the_stage_names_of_the_system(capsys) -> None:
     assert "suspected" not in words
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_impact_is_unknown_without_a_recording() -> None:
     with Recording(TESTS / "tui/recording/killed-n3.rec") as recording:
@@ -178,6 +184,7 @@ def test_worst_impact_spans_its_repeats_and_lost_data_comes_first() -> None:
     assert "## 7 keys are lost" in incident_report(read_history(PolledTimeline(*polls, lost)), [])
 
 
+@pytest.mark.slow
 def test_writes_that_an_audit_misses_belong_to_the_audited_fault(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
@@ -187,6 +194,7 @@ def test_writes_that_an_audit_misses_belong_to_the_audited_fault(
     assert "kill n2@127.0.0.1" in section
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("code", "summaries", "sections"), [("writes-refused", 1, 1), ("data-lost", 0, 3)]
 )
@@ -197,6 +205,7 @@ def test_repeated_incidents_get_one_summary_unless_data_was_lost(code, summaries
     assert lines.count("## Writes fail") == sections
 
 
+@pytest.mark.slow
 def test_stalls_with_different_alarms_are_one_kind_of_incident() -> None:
     polls: list[Finding | None] = []
     for code in ("queries-refused", "member-away", "queries-refused"):
@@ -230,6 +239,7 @@ def test_outage_whose_diagnosis_changes_has_one_row_and_one_cause() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_summary_keeps_the_longest_outage_and_the_open_incident() -> None:
     def outage(impact: str, polls: int) -> list[Finding | None]:
         return [None] * 5 + [Finding("queries-refused", impact)] * polls

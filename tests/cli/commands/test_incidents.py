@@ -25,12 +25,14 @@ from tui.cli.text.json_text import to_json
 COMMAND = [sys.executable, str(Path(__file__).parents[3] / "masterless.py")]
 
 
+@pytest.mark.slow
 def test_healthy_cluster_has_no_incidents() -> None:
     report = incidents_at(QUIET)
     assert (report.open, report.incidents) == (0, [])
     assert len(incidents_text(report)) == 2, "the second line gives the age of the history"
 
 
+@pytest.mark.slow
 def test_open_incident_reports_its_stages_and_what_it_waits_for() -> None:
     report = incidents_at(DEAD)
     assert report.open == 1
@@ -44,6 +46,7 @@ def test_open_incident_reports_its_stages_and_what_it_waits_for() -> None:
     assert {"60", "n4", "n1", "n3", "n5"} <= set(stages["hints"].waiting_on.split())
 
 
+@pytest.mark.slow
 def test_milestones_and_stages_are_in_chronological_order() -> None:
     lines = incidents_text(incidents_at(DEAD))
     shown = [line.split("+")[0].strip() for line in lines if "+" in line]
@@ -58,6 +61,7 @@ def test_milestones_and_stages_are_in_chronological_order() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_closed_incident_reports_its_duration() -> None:
     (incident,) = incidents_at(story()[-1].at).incidents
     assert not incident.open
@@ -66,6 +70,7 @@ def test_closed_incident_reports_its_duration() -> None:
     assert {stage.state for stage in incident.stages} <= {"done", "overtaken", "skipped"}
 
 
+@pytest.mark.slow
 def test_newest_incident_is_listed_last() -> None:
     facts = list(split_story())
     began = [
@@ -76,6 +81,7 @@ def test_newest_incident_is_listed_last() -> None:
     assert began == sorted(began)
 
 
+@pytest.mark.slow
 def test_unreachable_nodes_and_dropped_facts_are_reported() -> None:
     n1, n4 = NodeId("n1"), NodeId("n4")
     facts = [f for f in paused_story() if f.node == n1]
@@ -84,6 +90,7 @@ def test_unreachable_nodes_and_dropped_facts_are_reported() -> None:
     assert any({"n1", "1,200"} <= set(line.split()) for line in incidents_text(report))
 
 
+@pytest.mark.slow
 def test_json_has_the_documented_keys() -> None:
     report = json.loads(to_json(incidents_at(DEAD)))
     assert {

@@ -258,6 +258,7 @@ def test_status_json_reports_why_a_node_is_unreachable(
             assert found["reasons"][0]["text"] in result.err
 
 
+@pytest.mark.slow
 def test_status_is_healthy_only_if_no_node_is_down() -> None:
     assert build_status(view_at(QUIET), QUIET).fine
     dead = build_status(view_at(DEAD), DEAD)

@@ -8,6 +8,7 @@ import masterless
 from masterless import Simulation
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [3, 5])
 def test_delete_reads_fewer_replicas_only_as_a_last_resort(monkeypatch, capsys, size: int) -> None:
     def delete(key: str, *options: str) -> tuple[int, bool]:
@@ -34,6 +35,7 @@ def test_delete_reads_fewer_replicas_only_as_a_last_resort(monkeypatch, capsys, 
             assert not client.get(key, r=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [3, 5])
 def test_delete_of_a_key_that_no_reachable_node_has_fails(size: int) -> None:
     with Simulation(size, seed=1) as cluster:
@@ -49,6 +51,7 @@ def test_delete_of_a_key_that_no_reachable_node_has_fails(size: int) -> None:
             assert cluster.client("n1").get(key).value == b"milk"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("w", [1, 2])
 def test_delete_fails_if_its_read_reaches_no_replica(monkeypatch, w: int) -> None:
     with Simulation(5, seed=1) as cluster:

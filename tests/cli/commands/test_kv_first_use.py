@@ -203,6 +203,7 @@ def test_shell_reads_a_printed_command_as_the_same_words() -> None:
     assert printed.split(b"\0")[:-1] == list(map(os.fsencode, words))
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("own_cluster")
 def test_kill_and_down_print_the_signal_to_send(run: Run) -> None:
     for words, command in ((("kill", "n2"), "kill -9 4242"), (("down",), f"kill {os.getpid()}")):

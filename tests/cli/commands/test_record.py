@@ -41,6 +41,7 @@ def wrong_calls(tmp_path: Path) -> list[tuple[tuple[str, ...], int, str]]:
     ]
 
 
+@pytest.mark.slow
 def test_wrong_calls_exit_with_their_status_and_one_line(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -49,6 +50,7 @@ def test_wrong_calls_exit_with_their_status_and_one_line(
         assert (ended, text.count("\n")) == (code, 1), (words, text)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_wrong_calls_have_this_wording(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     for words, _, phrase in wrong_calls(tmp_path):
@@ -66,6 +68,7 @@ def test_options_are_accepted_between_the_address_and_the_file(
     assert (code, str(there) in text) == (2, True), text
 
 
+@pytest.mark.slow
 def test_repair_option_fixes_a_truncated_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -78,6 +81,7 @@ def test_repair_option_fixes_a_truncated_file(
     assert path.stat().st_ino == repaired.st_ino, "an intact file is not rewritten"
 
 
+@pytest.mark.slow
 def test_replay_without_a_terminal_is_rejected(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -87,6 +91,7 @@ def test_replay_without_a_terminal_is_rejected(
     assert "--serve PORT" in text
 
 
+@pytest.mark.slow
 def test_repair_on_a_full_disk_keeps_the_file_and_reports_its_path(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

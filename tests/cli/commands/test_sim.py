@@ -46,6 +46,7 @@ def test_command_accepts_every_named_schedule() -> None:
     assert get_args(FaultProfile) == SCHEDULES
 
 
+@pytest.mark.slow
 def test_full_disk_leaves_existing_history_files_intact(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -67,6 +68,7 @@ def test_full_disk_leaves_existing_history_files_intact(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.wording
 def test_output_starts_with_the_options_and_ends_with_a_summary() -> None:
     ran = run("--check", "--seed", "1", "--faults", "kills", "--nodes", "3", "--for", "3s")
@@ -89,6 +91,7 @@ def test_json_output_is_one_document() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_many_seeds_are_counted(tmp_path: Path) -> None:
     ran = run("--check", "--seeds", "1..3", "--faults", "calm", "--nodes", "3", "--for", "2")
     assert ran.returncode == 0, ran.stderr
@@ -151,6 +154,7 @@ def test_interrupted_sweep_reports_its_progress() -> None:
     assert "Traceback" not in errors
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_wording_of_an_interrupted_sweep() -> None:
     _, first_line, summary, _ = interrupt_sweep()
@@ -159,6 +163,7 @@ def test_wording_of_an_interrupted_sweep() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_runs_are_identical_under_different_hash_seeds() -> None:
     with SeedSweep(2, check_determinism=True) as crew:
         found = list(crew.run_all([SHORT, replace(SHORT, seed=2)]))

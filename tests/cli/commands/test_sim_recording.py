@@ -95,6 +95,7 @@ def small_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Writer, "_write", full)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("small_disk")
 def test_full_disk_leaves_a_readable_partial_recording(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -115,6 +116,7 @@ def test_wording_of_invalid_arguments(
     assert text in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_wording_of_progress_and_of_an_existing_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -129,6 +131,7 @@ def test_wording_of_progress_and_of_an_existing_file(
     assert "already exists" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.usefixtures("small_disk")
 def test_wording_of_a_full_disk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

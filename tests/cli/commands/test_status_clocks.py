@@ -48,6 +48,7 @@ def snapshots() -> dict[str, Fact]:
     return facts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ahead_s", "delays_of_n1", "expected"),
     [

@@ -18,6 +18,7 @@ from tui.cli.commands import inspection
 from tui.status.health.cluster_state import cluster_state
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("options", [(), ("--json",)])
 def test_a_successful_wait_is_ready_while_anti_entropy_runs(options, monkeypatch, capsys) -> None:

@@ -73,6 +73,7 @@ def test_json_is_a_flag_and_leaves_the_next_file_unchanged(
     assert masterless.main(["talk", "--check", "--json", str(report)]) == 2
 
 
+@pytest.mark.slow
 def test_deck_is_checked_recorded_exported_and_replayed(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -132,6 +133,7 @@ def test_misspelled_claim_block_fails_the_check(tmp_path: Path) -> None:
     assert masterless.main(["talk", str(deck), "--check"]) == 3
 
 
+@pytest.mark.slow
 def test_incomplete_recording_fails_the_check(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -180,6 +182,7 @@ def unwritable_outputs(tmp_path: Path) -> tuple[tuple[tuple[str, ...], str], ...
     )
 
 
+@pytest.mark.slow
 def test_unwritable_output_files_are_rejected_at_startup(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -193,6 +196,7 @@ def test_unwritable_output_files_are_rejected_at_startup(
     assert not (tmp_path / "fine").exists(), "the write check leaves no file"
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_errors_about_output_files_have_this_wording(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -201,6 +205,7 @@ def test_errors_about_output_files_have_this_wording(
         assert phrase in refused(capsys, str(tmp_path / "deck.md"), "--check", *words)[1]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_option_without_effect_names_the_option_that_it_requires(
     capsys: pytest.CaptureFixture[str],

@@ -45,6 +45,7 @@ def _run(monkeypatch, capsys):
     return run
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_ring_has_headings_and_marks_only_the_dead_owner(run) -> None:
     headings, *rows = (re.split(" {2,}", line) for line in run("ring").splitlines()[1:-1])
@@ -55,6 +56,7 @@ def test_ring_has_headings_and_marks_only_the_dead_owner(run) -> None:
     assert "n1 (dead)" in run("ring", "--key", "cart")
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_members_says_whose_view_a_row_is(run) -> None:
     assert run("members").splitlines() == [
@@ -66,6 +68,7 @@ def test_members_says_whose_view_a_row_is(run) -> None:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ["masterless", "primary", "failover", "majority"])
 def test_a_node_that_a_demo_killed_only_needs_a_restart(architecture: str) -> None:
     cluster = cluster_after("kill", architecture)
@@ -73,6 +76,7 @@ def test_a_node_that_a_demo_killed_only_needs_a_restart(architecture: str) -> No
         assert actions(cluster, launcher) == [("restart", ["n1"])]
 
 
+@pytest.mark.slow
 def test_the_restart_is_offered_while_the_killed_node_is_suspect() -> None:
     cluster = DrillCluster(Schedule((), 3, "masterless", config=LAN))
     cluster.do("kill", "n1")
@@ -84,6 +88,7 @@ def test_the_restart_is_offered_while_the_killed_node_is_suspect() -> None:
     assert by_state["suspect"] == [("restart", ["n1"])]
 
 
+@pytest.mark.slow
 def test_other_clusters_and_paused_nodes_keep_their_advice() -> None:
     assert len(actions(cluster_after("kill"), "up")) > 1
     assert ("restart", ["n1"]) not in actions(cluster_after("pause"), "demo")
@@ -102,6 +107,7 @@ def printed_advice(monkeypatch, capsys, view, now: int) -> tuple[list[str], list
     return [step for step in steps if step in text], steps
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("architecture", ["masterless", "primary", "failover", "majority"])
 def test_a_killed_node_of_up_has_one_printed_step(monkeypatch, capsys, architecture) -> None:
@@ -116,6 +122,7 @@ def test_a_killed_node_of_up_has_one_printed_step(monkeypatch, capsys, architect
     assert "USR1" not in " ".join(older_steps)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize(
     ("verb", "nodes_of_up"),
@@ -132,6 +139,7 @@ def test_the_signal_is_offered_only_if_it_restarts_the_node(verb: str, nodes_of_
     assert ("`up`" in text) == (nodes_of_up == "n1")
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_the_signal_names_the_nodes_that_have_left() -> None:
     cluster = cluster_after("kill")
@@ -143,6 +151,7 @@ def test_the_signal_names_the_nodes_that_have_left() -> None:
     assert re.findall(r"n\d", text) == ["n1", "n4", "n5"]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_advice_for_a_running_node_that_refuses_connections_points_to_its_log() -> None:
     cluster = cluster_after("kill")
@@ -151,6 +160,7 @@ def test_advice_for_a_running_node_that_refuses_connections_points_to_its_log() 
     assert "If it is running, check that log" in step.text
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_steps_for_a_bad_disk_need_evidence(monkeypatch, capsys) -> None:
     cluster = cluster_after("kill")
@@ -160,6 +170,7 @@ def test_steps_for_a_bad_disk_need_evidence(monkeypatch, capsys) -> None:
     assert printed == [restart, forget]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("is_n5_down", [False, True])
 def test_wiped_nodes_get_a_harmless_step_first(monkeypatch, capsys, is_n5_down: bool) -> None:
@@ -185,6 +196,7 @@ def test_a_destructive_step_is_shown_only_after_another_step() -> None:
     assert applicable_steps([restart._replace(applies_now=False), forget]) == []
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_a_paused_node_of_up_gets_only_the_signal_that_resumes_it(monkeypatch) -> None:
     cluster = DrillCluster(Schedule((), 3, "masterless", config=DEMO))

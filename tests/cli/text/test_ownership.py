@@ -15,6 +15,8 @@ from tui.cli.text.present import member_lines, opening_lines
 from tui.cli.text.tour import TourText
 from tui.status.details.advice import advice_steps
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("nodes", "partitions", "steps"),

@@ -41,6 +41,7 @@ def after(
     return cluster
 
 
+@pytest.mark.slow
 def test_forget_names_a_running_node_and_is_not_the_first_step() -> None:
     cluster = after(("kill", "n1"), ("kill", "n4"))
     view = cluster.view_from(ALL)
@@ -52,6 +53,7 @@ def test_forget_names_a_running_node_and_is_not_the_first_step() -> None:
     assert all(line.count("`") % 2 == 0 for line in screen.lines())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("nodes", "hidden", "is_filled"),
     [(5, "n4 n5", True), (5, "n1 n2 n3", False), (4, "n3 n4", False)],
@@ -64,6 +66,7 @@ def test_forget_has_an_address_only_on_the_side_of_most_members(nodes, hidden, i
     assert (words[3] != "ADDRESS") == is_filled
 
 
+@pytest.mark.slow
 def test_an_address_keeps_tls_and_is_omitted_behind_a_forwarded_port(monkeypatch) -> None:
     monkeypatch.setenv("MASTERLESS_TLS", "1")
     monkeypatch.setenv("MASTERLESS_TOKEN", "top-secret")
@@ -85,6 +88,7 @@ def test_a_name_reaches_the_command_unchanged(name) -> None:
     assert (parsed.nodes, parsed.at, parsed.yes) == ([name], "[::1]:7500", False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hidden", ["", "n3"])
 def test_the_advice_to_copy_keys_lists_them_on_the_losing_master(hidden) -> None:
     cluster = after(("split", "n3"), nodes=3, architecture="failover")
@@ -96,6 +100,7 @@ def test_the_advice_to_copy_keys_lists_them_on_the_losing_master(hidden) -> None
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.wording
 def test_a_node_that_only_sends_gets_its_port_and_the_firewall() -> None:
     cluster = WatchedCluster(Scenario("none"))
@@ -110,6 +115,7 @@ def test_a_node_that_only_sends_gets_its_port_and_the_firewall() -> None:
         assert all(words[-1] == host for words in commands_in(view, cluster.now, "ping"))
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_the_signal_of_up_does_not_promise_a_forgotten_node() -> None:
     cluster = after(("kill", "n4"))
@@ -120,6 +126,7 @@ def test_the_signal_of_up_does_not_promise_a_forgotten_node() -> None:
     assert re.findall(r"n\d", advice_steps(view, cluster.now)[0].text) == ["n2"]
 
 
+@pytest.mark.slow
 def test_member_that_only_some_nodes_list_is_read_through_one_of_them() -> None:
     cluster = after()
     view = cluster.view_from(Vantage("all but one", frozenset({"n5"})))
@@ -131,6 +138,7 @@ def test_member_that_only_some_nodes_list_is_read_through_one_of_them() -> None:
     assert commands == [[PROGRAM, "status", view.nodes["n3"].window]]
 
 
+@pytest.mark.slow
 def test_a_node_that_has_just_been_killed_needs_no_route() -> None:
     cluster = WatchedCluster(Scenario("none"))
     cluster.do("kill", "n3")
@@ -145,6 +153,7 @@ def test_a_node_that_has_just_been_killed_needs_no_route() -> None:
     assert "open-route" not in actions
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("nodes", [3, 4])
 def test_forget_warns_if_too_few_nodes_remain_for_a_quorum(nodes) -> None:

@@ -67,6 +67,7 @@ def test_masterless_accepts_and_keeps_writes_on_both_sides_of_a_partition() -> N
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_join_moves_most_replicas_under_modulo_hashing_and_few_on_the_ring() -> None:
     modulo, ring = row("grow-5-to-6", "primary"), row("grow-5-to-6", "masterless")
     assert (
@@ -84,6 +85,7 @@ def test_worker_restart_moves_keys_twice_under_modulo_hashing() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_results_are_equal_in_process_and_in_workers() -> None:
     names: tuple[ArchitectureName, ...] = ("single", "masterless")
     here = compare_architectures("pause-master", SEED, names)
@@ -100,6 +102,7 @@ def test_results_are_equal_in_process_and_in_workers() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_all_architectures_get_the_same_requests_before_the_fault() -> None:
     def requests(architecture: ArchitectureName) -> set[tuple[int, str, str]]:
         """Return the reads, which begin the requests. A write begins when its read has ended."""

@@ -95,6 +95,7 @@ def test_writers_that_take_no_turns_compete_for_a_key() -> None:
     assert sum(count > 1 for count in writes.values()) > 20
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3, 4, 5])
 def test_a_split_shows_one_server_serving_two_fifths_throughout(seed: int) -> None:
     """Chance must show neither full service nor a total outage while only n1 and n2 are served."""

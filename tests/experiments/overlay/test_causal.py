@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -45,6 +46,7 @@ def history(
 turns = st.lists(st.tuples(st.integers(0, 3), st.integers(0, 99)), min_size=1, max_size=24)
 
 
+@pytest.mark.slow
 @given(turns, st.data())
 def test_causal_order_survives_reordering_and_duplication(
     deeds_: list[tuple[int, int]], data: st.DataObject
@@ -63,6 +65,7 @@ def test_causal_order_survives_reordering_and_duplication(
     assert order.buffered_count == 0
 
 
+@pytest.mark.slow
 @given(turns)
 def test_broadcast_lists_only_its_direct_dependencies(
     deeds_: list[tuple[int, int]],

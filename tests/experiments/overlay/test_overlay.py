@@ -36,6 +36,7 @@ def wave(world: OverlaySimulation, author: PeerId, us: int = 4 * SECOND) -> Broa
     return recorder.finish("one")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_overlay_stays_symmetric_and_connected_after_30_percent_of_peers_die(seed: int) -> None:
     print("seed", seed)
@@ -88,6 +89,7 @@ def test_dead_peers_are_gradually_evicted_from_passive_views() -> None:
     assert remembered() < 0.6 * before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_first_broadcast_builds_a_tree_that_serves_every_author(seed: int) -> None:
     world = grown(seed)
@@ -102,6 +104,7 @@ def test_first_broadcast_builds_a_tree_that_serves_every_author(seed: int) -> No
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_order_is_violated_only_with_jitter_and_without_causal_delivery() -> None:
     early: dict[tuple[bool, bool], int] = {}
     for jitter in (False, True):
@@ -129,6 +132,7 @@ def test_broadcast_traces_are_determined_by_the_seed() -> None:
     assert [wave.title for wave in first] == [wave.title for wave in other]
 
 
+@pytest.mark.slow
 def test_broadcast_trace_has_consistent_counts() -> None:
     flood, calm, disaster, after = record_broadcast_traces(4, 60)
     assert calm.count_peers_reached_by(NEVER) == 0
@@ -146,6 +150,7 @@ def test_depth_calculation_terminates_on_a_parent_cycle() -> None:
     assert tree_depths((NOBODY, 0, 1, 4, 3), 0) == (0, 1, 2, NEVER, NEVER)
 
 
+@pytest.mark.slow
 def test_death_is_not_detected_before_the_connection_breaks() -> None:
     world = grown(2)
     victim = PeerId("p0050")

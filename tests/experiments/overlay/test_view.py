@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -44,6 +45,7 @@ def sent_messages(effects: list[object]) -> list[tuple[PeerId, object]]:
     return [(effect.to, effect.message) for effect in effects if isinstance(effect, SendToPeer)]
 
 
+@pytest.mark.slow
 @given(
     st.integers(0, 2**32),
     st.integers(2, 12),

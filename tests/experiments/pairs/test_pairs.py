@@ -71,6 +71,7 @@ def test_the_claims_of_every_pair_hold_over_many_seeds(name: str, number: int) -
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["one-queue", "three-queues", "full-mesh"])
 def test_the_claims_of_a_pair_without_its_own_test_hold(name: str) -> None:
     judged(run_experiment(name, 100))
@@ -107,6 +108,7 @@ def test_crash_evidence_more_than_halves_the_detection_time() -> None:
     assert msgspec.json.decode(msgspec.json.encode(record), type=ExperimentRecord) == record
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_wording_separates_quoted_figures_from_measured_ones() -> None:
     lines = format_experiment(play_once("death-alike", SEED))
@@ -117,6 +119,7 @@ def test_wording_separates_quoted_figures_from_measured_ones() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_all_to_all_pings_grow_with_the_cluster_and_swim_pings_do_not() -> None:
     record = judged(run_experiment("asking-all", SEED))
     # In each period, each of the 16 nodes pings all 15 peers, or one peer with SWIM.
@@ -159,6 +162,7 @@ def test_timeout_failover_has_two_masters_and_loses_writes_unlike_majority() -> 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_unbounded_queue_stops_serving_under_overload_unlike_a_bounded_one() -> None:
     outcome = judged(run_queue_experiment(ExperimentRun(SEED), duration_us=3 * SECOND))
     wrong, right = values(outcome, "acknowledged-late")
@@ -183,6 +187,7 @@ def test_backpressure_bounds_pipeline_queues_and_latency() -> None:
     assert wrong > 4 * right > 0
 
 
+@pytest.mark.slow
 def test_grouping_by_node_sends_4_messages_instead_of_240() -> None:
     record = judged(run_experiment("per-subscriber", SEED))
     assert values(record, "wire-messages") == (240, 4)
@@ -191,6 +196,7 @@ def test_grouping_by_node_sends_4_messages_instead_of_240() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_sparse_overlay_reaches_all_peers_in_order() -> None:
     outcome = judged(compare_mesh_and_overlay(ExperimentRun(SEED), peer_count=200))
     mesh, few = values(outcome, "links")
@@ -208,12 +214,14 @@ def test_sparse_overlay_reaches_all_peers_in_order() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_sixth_node_moves_most_keys_under_modulo_and_a_sixth_on_the_ring() -> None:
     outcome = judged(compare_modulo_and_ring(ExperimentRun(SEED), key_count=1_000))
     wrong, right = values(outcome, "moved-share")
     assert wrong > 4 * right > 4 * 14
 
 
+@pytest.mark.slow
 def test_partitions_balance_load_better_than_one_token_per_node() -> None:
     wrong, right = values(judged(run_experiment("one-token", SEED)), "max-load")
     # With one random token per node, the busiest of five nodes is expected to have 1 + 1/2 + 1/3 +
@@ -240,6 +248,7 @@ def test_write_to_all_owners_times_out_while_two_of_three_succeed() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_only_anti_entropy_repairs_an_old_backup() -> None:
     record = judged(run_experiment("hints-alone", SEED))
     wrong, right = values(record, "differing-roots")
@@ -264,6 +273,7 @@ def test_last_write_wins_loses_acknowledged_writes_and_dots_keep_them() -> None:
 # --- rooms --------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_random_conflict_resolution_loses_points_and_merging_does_not() -> None:
     record = judged(run_experiment("random-twin", SEED))
     wrong, right = values(record, "points-after-heal")
@@ -275,6 +285,7 @@ def test_random_conflict_resolution_loses_points_and_merging_does_not() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_deploy_by_kill_loses_in_memory_state_and_deploy_by_drain_does_not() -> None:
     record = judged(run_experiment("kill-deploy", SEED))
     wrong, right = values(record, "lost-in-memory")
@@ -300,6 +311,7 @@ TECHNIQUES = {
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("technique", TECHNIQUES)
 def test_pair_fails_without_the_technique_that_it_credits(
     technique: str, monkeypatch: pytest.MonkeyPatch
@@ -342,6 +354,7 @@ def record_with_broken_claim() -> ExperimentRecord:
     return replace(record, claims=(*record.claims, broken))
 
 
+@pytest.mark.slow
 def test_broken_claim_fails_the_record() -> None:
     record = record_with_broken_claim()
     assert not record.passed
@@ -384,6 +397,7 @@ def test_the_json_of_a_pair_is_its_record() -> None:
     assert msgspec.convert(row, ExperimentRecord) == run_experiment("one-token", 5)
 
 
+@pytest.mark.slow
 def test_invalid_arguments_produce_a_one_line_error() -> None:
     ran = run("modulo", "--seed", "x")
     assert ran.returncode == 2

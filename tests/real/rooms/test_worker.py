@@ -147,6 +147,8 @@ def test_a_fault_fails_one_call_and_loses_no_state(node: Node, fault: str) -> No
     assert (node.call(fault)["calls"], node.call(bystander)["calls"]) == (2, 2)
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux enforces the limit.")
 def test_the_memory_of_the_worker_is_limited(node: Node) -> None:
     node.open("large")
@@ -181,6 +183,8 @@ def test_a_room_that_keeps_killing_the_worker_is_quarantined(node: Node, awake: 
     assert subprocess.run(listing, cwd=ROOT, capture_output=True, check=False).returncode == 1
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_a_room_whose_init_kills_the_worker_is_not_opened(node: Node) -> None:
     assert node.open("unborn", init="os.abort()") == 500
     assert node.call("unborn")["error"] == "no such room"

@@ -108,6 +108,7 @@ async def break_after(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("loop", LOOPS)
 def test_nodes_reconnect_after_a_break_at_every_step_of_their_handshake(
     loop: str, keyring: Keyring | None

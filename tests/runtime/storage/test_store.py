@@ -402,6 +402,7 @@ async def test_full_lmdb_map_grows_transparently(
     disk.store.close()
 
 
+@pytest.mark.slow
 def test_what_was_reported_durable_survives_kill_9(tmp_path: Path) -> None:
     program = f"""
 import asyncio, os, signal

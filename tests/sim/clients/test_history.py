@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import pytest
+
 from cluster.analysis.exports import export_elle_files, pair_with_completions
 from cluster.analysis.history import OperationKind
 from cluster.config import SECOND, DataConfig
@@ -18,6 +20,7 @@ from cluster.values.versions import EMPTY, Versions, put
 SEED = 11
 
 
+@pytest.mark.slow
 def test_exported_history_contains_every_operation() -> None:
     print(f"seed {SEED}")
     trial = Trial(options_from_seed(SEED, "partitions", 8 * SECOND, 5))

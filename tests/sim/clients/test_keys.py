@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.analysis.history import ClientOperation
 from cluster.analysis.linearizability.check import check_linearizable
 from cluster.config import DEMO, MS, SECOND
@@ -21,6 +23,7 @@ def versions(*values: bytes | None) -> Versions:
     return Versions({s.actor: 1 for s in siblings}, tuple(siblings))
 
 
+@pytest.mark.slow
 def test_masterless_history_is_not_linearizable_because_of_siblings() -> None:
     print(f"seed {SEED}")
     trial = Trial(options_from_seed(SEED, "partitions", 8 * SECOND, 5))
@@ -35,6 +38,7 @@ def test_masterless_history_is_not_linearizable_because_of_siblings() -> None:
     assert invariant.measures.acknowledged > 20
 
 
+@pytest.mark.slow
 def test_acknowledgement_after_a_timeout_completes_the_operation() -> None:
     world = World(SEED, DEMO)
     for name in ("n1", "n2", "n3"):

@@ -31,6 +31,7 @@ def advance(session: WatchSession, second: int) -> list[Fact]:
             return facts
 
 
+@pytest.mark.slow
 def test_only_the_lane_of_a_killed_node_has_its_outage() -> None:
     session = WatchSession(Setup(1, 3))
     facts = advance(session, 6)
@@ -69,6 +70,7 @@ def test_outage_grows_until_the_node_leaves() -> None:
     assert not attempts.take_report(30, []).nodes
 
 
+@pytest.mark.slow
 def test_writes_during_an_audit_are_not_lost(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quiz, "KEYS_MAX", 10)
     simulation = InteractiveSim(Setup(1, 3, rooms=0, replicas=1))
@@ -83,6 +85,7 @@ def test_writes_during_an_audit_are_not_lost(monkeypatch: pytest.MonkeyPatch) ->
     assert {each.lost for each in payloads if isinstance(each, WritesAudited)} == {0}
 
 
+@pytest.mark.slow
 def test_an_audit_does_not_overload_the_master_of_a_healthy_cluster() -> None:
     simulation = InteractiveSim(Setup(2, 3, rooms=0, architecture="primary"))
     players = simulation.players

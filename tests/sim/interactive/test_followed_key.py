@@ -83,6 +83,7 @@ class Viewer:
         return tuple(name for name, copy in self.copies.nodes.items() if copy.state == state)
 
 
+@pytest.mark.slow
 def test_healthy_replicas_get_a_new_value_in_each_period() -> None:
     viewer = Viewer()
     first = viewer[N1].values
@@ -99,6 +100,7 @@ def entry_nodes(viewer: Viewer, periods: int) -> list[NodeId]:
     return [write.node for write in viewer.view.followed.writes if write.began > since]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill n4", "cut n1 n4"])
 def test_writes_enter_at_each_node_in_turn_but_at_a_replica_after_a_fault(fault: str) -> None:
     viewer = Viewer(replace(QUIET, rotate_writes=True))
@@ -108,6 +110,7 @@ def test_writes_enter_at_each_node_in_turn_but_at_a_replica_after_a_fault(fault:
     assert (first in REPLICAS, second) == (True, N2)
 
 
+@pytest.mark.slow
 def test_only_a_link_with_the_new_part_rotates_its_writes() -> None:
     released = "#seed=7&rooms=0&answers_per_s=0&background_writes=True"
     assert entry_nodes(Viewer(parse_link(released).setup), 1) == [N1]
@@ -115,6 +118,7 @@ def test_only_a_link_with_the_new_part_rotates_its_writes() -> None:
     assert entry_nodes(Viewer(parse_link(f"#{shared}").setup), 1) == [N2]
 
 
+@pytest.mark.slow
 def test_value_goes_stale_waits_as_a_hint_and_arrives() -> None:
     viewer = Viewer()
     old = viewer[N4].values
@@ -132,6 +136,7 @@ def test_value_goes_stale_waits_as_a_hint_and_arrives() -> None:
         assert (frame.nodes[N4].values, frame.nodes[N4].caught_up) == (new, True)
 
 
+@pytest.mark.slow
 def test_both_sides_are_written_and_siblings_stay_until_the_next_write() -> None:
     viewer = Viewer()
     viewer.fault("split n1,n2")
@@ -147,6 +152,7 @@ def test_both_sides_are_written_and_siblings_stay_until_the_next_write() -> None
     assert viewer.nodes_in("current") == REPLICAS
 
 
+@pytest.mark.slow
 def test_history_lists_a_node_only_after_its_disk_has_the_value() -> None:
     viewer = Viewer()
     viewer.put(KEY, "one")
@@ -165,6 +171,7 @@ def test_history_lists_a_node_only_after_its_disk_has_the_value() -> None:
     assert lacked_it_at[rebuilt] < listed_at <= lacked_it_at[rebuilt] + SECOND
 
 
+@pytest.mark.slow
 def test_equal_text_in_an_older_version_is_outdated() -> None:
     viewer = Viewer()
     (value,) = viewer[N4].values
@@ -175,6 +182,7 @@ def test_equal_text_in_an_older_version_is_outdated() -> None:
     assert viewer[N4].state == "outdated"
 
 
+@pytest.mark.slow
 def test_wiped_replica_is_empty_until_it_receives_the_key() -> None:
     viewer = Viewer()
     viewer.fault("wipe n4")
@@ -184,6 +192,7 @@ def test_wiped_replica_is_empty_until_it_receives_the_key() -> None:
     assert viewer[N4].state == "current"
 
 
+@pytest.mark.slow
 def test_key_switches_once_if_a_fault_misses_its_replicas() -> None:
     viewer = Viewer()
     viewer.fault("kill n3")
@@ -198,6 +207,7 @@ def test_key_switches_once_if_a_fault_misses_its_replicas() -> None:
     assert viewer.view.followed.key == followed.key
 
 
+@pytest.mark.slow
 def test_key_does_not_switch_during_a_failure_or_away_from_the_users_choice() -> None:
     during, chosen = Viewer(), Viewer()
     during.fault("kill n4")
@@ -207,6 +217,7 @@ def test_key_does_not_switch_during_a_failure_or_away_from_the_users_choice() ->
         assert viewer.view.followed.key == KEY
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [3, 4, 5, 9])
 def test_offered_split_separates_the_replicas(nodes: int) -> None:
     viewer = Viewer(replace(QUIET, nodes=nodes))
@@ -218,6 +229,7 @@ def test_offered_split_separates_the_replicas(nodes: int) -> None:
     assert replicas - side
 
 
+@pytest.mark.slow
 def test_second_key_leaves_the_saved_marks_of_the_first() -> None:
     viewer = Viewer()
     for order in WriterOrder("pause", second_key="notes"), WriterOrder("write"):
@@ -230,6 +242,7 @@ def test_second_key_leaves_the_saved_marks_of_the_first() -> None:
     assert all(viewer[name].is_saved for name in REPLICAS)
 
 
+@pytest.mark.slow
 def test_writer_never_replaces_a_users_value_of_the_second_key() -> None:
     viewer = Viewer()
     viewer.put("notes", "mine")
@@ -240,6 +253,7 @@ def test_writer_never_replaces_a_users_value_of_the_second_key() -> None:
     assert {copy.values for copy in viewer.copies.nodes.values() if copy.values} == {("mine",)}
 
 
+@pytest.mark.slow
 def test_players_avoid_a_wiped_node_during_a_hold_until_it_has_found_a_peer() -> None:
     viewer, dice = Viewer(), Random(1)
     players = viewer.session.simulation.players
@@ -255,6 +269,7 @@ def test_players_avoid_a_wiped_node_during_a_hold_until_it_has_found_a_peer() ->
     assert N3 in {players.choose_node(dice) for _ in range(50)}
 
 
+@pytest.mark.slow
 def test_background_writes_stop_when_the_user_writes_the_same_key() -> None:
     viewer = Viewer()
     viewer.put(KEY, "mine")
@@ -262,6 +277,7 @@ def test_background_writes_stop_when_the_user_writes_the_same_key() -> None:
     assert {viewer[name].values for name in REPLICAS} == {("mine",)}
 
 
+@pytest.mark.slow
 def test_switch_skips_the_keys_that_the_user_has_written() -> None:
     first = Viewer()
     first.fault("kill n3")
@@ -272,6 +288,7 @@ def test_switch_skips_the_keys_that_the_user_has_written() -> None:
     assert viewer.view.followed.key not in (KEY, spare)
 
 
+@pytest.mark.slow
 def test_no_background_write_is_sent_in_step_mode() -> None:
     viewer = Viewer()
     before = viewer[N1].context
@@ -281,6 +298,7 @@ def test_no_background_write_is_sent_in_step_mode() -> None:
     assert viewer[N1].context == before
 
 
+@pytest.mark.slow
 def test_copies_are_reported_again_after_an_undo() -> None:
     viewer = Viewer()
     viewer.send(StepCommand("step"))
@@ -290,6 +308,7 @@ def test_copies_are_reported_again_after_an_undo() -> None:
     assert viewer[N4].state == "current"
 
 
+@pytest.mark.slow
 def test_observing_a_key_does_not_change_the_simulation() -> None:
     plain, observed = Viewer(), Viewer()
     observed.send(ObserveKey("cat"))
@@ -301,6 +320,7 @@ def test_observing_a_key_does_not_change_the_simulation() -> None:
     assert len({world.state_digest() for world in worlds}) == 1
 
 
+@pytest.mark.slow
 def test_rewind_shows_the_copies_of_that_time() -> None:
     viewer = Viewer()
     viewer.fault("kill n3")
@@ -317,6 +337,7 @@ def test_rewind_shows_the_copies_of_that_time() -> None:
     assert viewer.copies == copies
 
 
+@pytest.mark.slow
 def test_messages_panel_plays_the_latest_background_write() -> None:
     viewer = Viewer(replace(QUIET, answers_per_s=40))
     viewer.wait(PERIOD_US)
@@ -326,6 +347,7 @@ def test_messages_panel_plays_the_latest_background_write() -> None:
     assert viewer.now - story.began < PERIOD_US
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ["failover", "majority"])
 def test_write_of_a_new_master_makes_the_old_masters_copy_outdated(
     architecture: ArchitectureName,
@@ -337,6 +359,7 @@ def test_write_of_a_new_master_makes_the_old_masters_copy_outdated(
     assert viewer.nodes_in("current") == (N2, N3, N4, N5)
 
 
+@pytest.mark.slow
 def test_write_that_a_failover_discards_is_not_shown_as_catching_up() -> None:
     viewer = Viewer(replace(QUIET, architecture="failover"))
     viewer.fault("split n1,n2")
@@ -348,6 +371,7 @@ def test_write_that_a_failover_discards_is_not_shown_as_catching_up() -> None:
     assert (viewer[N3].dropped, viewer[N3].caught_up) == (discarded, False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ["single", "primary"])
 def test_only_copy_is_missing_after_a_wipe(architecture: ArchitectureName) -> None:
     viewer = Viewer(replace(QUIET, architecture=architecture))
@@ -370,6 +394,7 @@ def test_spare_keys_cover_every_partition_of_the_teaching_size(prefix: str) -> N
     assert covered == set(range(TEACHING_PARTITIONS))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("victim", [NodeId(f"n{number}") for number in range(1, 9)])
 def test_every_kill_has_a_key_to_follow_with_eight_partitions(victim: NodeId) -> None:
     """With two replicas, n3 and n8 own only one partition each."""
@@ -380,6 +405,7 @@ def test_every_kill_has_a_key_to_follow_with_eight_partitions(victim: NodeId) ->
     assert victim in ring.owners[partition_of(key, ring.partitions)]
 
 
+@pytest.mark.slow
 def test_running_replica_that_cannot_be_read_is_unknown_and_not_outdated() -> None:
     viewer = Viewer()
     unread = replace(viewer.view.followed.copies[N4], responds=False)
@@ -393,6 +419,7 @@ def test_running_replica_that_cannot_be_read_is_unknown_and_not_outdated() -> No
     assert key_copies(view, KEY, viewer.now).nodes[N4].state == "unknown"
 
 
+@pytest.mark.slow
 def test_screens_escape_the_invisible_characters_of_the_followed_key() -> None:
     key, viewer = "q\u200dz", Viewer()
     viewer.send(ObserveKey(key))

@@ -65,6 +65,7 @@ def test_an_invalid_order_is_rejected(action) -> None:
         parse_link(f"#do=5+{action}&seed=2")
 
 
+@pytest.mark.slow
 def test_a_hold_lasts_until_the_links_last_action() -> None:
     session = replaying(HELD_UNTIL_20)
     advance(session, 19.9)
@@ -73,6 +74,7 @@ def test_a_hold_lasts_until_the_links_last_action() -> None:
     assert not is_on_ring(session, "n3")
 
 
+@pytest.mark.slow
 def test_a_hold_ends_when_the_visitor_takes_over() -> None:
     session = replaying(HELD_UNTIL_20)
     advance(session, 6)
@@ -81,6 +83,7 @@ def test_a_hold_ends_when_the_visitor_takes_over() -> None:
     assert session.simulation.done[-1][1] == WriterOrder("resume")
 
 
+@pytest.mark.slow
 def test_without_background_writes_the_writer_writes_only_on_order() -> None:
     session = replaying("do=4+writer+write&do=5+writer+resume")
     advance(session, 30)
@@ -89,6 +92,7 @@ def test_without_background_writes_the_writer_writes_only_on_order() -> None:
     assert [each.versions.siblings[0].value for each in records if each] == [b"milk"] * 3
 
 
+@pytest.mark.slow
 def test_the_senders_own_key_is_observed_again_after_an_experiment() -> None:
     session = replaying("do=5+timers+removal&do=6+writer+resume&do=7+put+n1+colour+red")
     advance(session, 5.5)

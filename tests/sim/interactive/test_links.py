@@ -62,6 +62,7 @@ def test_a_link_written_by_hand_is_parsed() -> None:
     )
 
 
+@pytest.mark.slow
 @settings(max_examples=40)
 @given(st.text(TYPED, min_size=1), st.text(TYPED), st.integers(0, 1_800 * SECOND))
 def test_a_link_keeps_any_key_value_and_time(key: str, value: str, at: int) -> None:
@@ -104,6 +105,7 @@ def test_a_link_that_ends_with_escaped_punctuation_opens(ending: str) -> None:
     assert parse_link(f"#{format_link(SHARED)}{ending}") == SHARED
 
 
+@pytest.mark.slow
 def test_a_shared_run_gives_the_same_facts() -> None:
     first = WatchSession()
     first.handle_command(QUIET)
@@ -114,6 +116,7 @@ def test_a_shared_run_gives_the_same_facts() -> None:
     assert play(opened(f"#{format_link(ReplayLink(QUIET, first.timed_actions))}"), 4) == facts
 
 
+@pytest.mark.slow
 def test_step_choices_apply_in_order_whatever_their_times() -> None:
     session = opened("#nodes=3&rooms=0&answers_per_s=0&at=9&do=4+step&do=5+put+n1+k+v&do=6+deliver")
     facts, until = play(session, 9), session.simulation.world.now
@@ -124,6 +127,7 @@ def test_step_choices_apply_in_order_whatever_their_times() -> None:
     assert not session.handle_command(StepCommand("run")).refused
 
 
+@pytest.mark.slow
 def test_the_first_action_of_the_user_discards_the_rest_of_the_link() -> None:
     session = opened("#nodes=3&rooms=0&at=1&do=2+kill+n2")
     assert session.handle_command(parse_fault("kill n3")).rejection == "rewinding"
@@ -178,6 +182,7 @@ def test_a_link_beyond_the_limits_is_rejected(text: str) -> None:
         parse_link(text)
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(
     st.sampled_from(["do=1+", "do=1+put+", "seed=", "at=", "profile=", ""]), st.text(max_size=20)

@@ -21,6 +21,8 @@ from cluster.sim.simulator import START
 from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
 
+pytestmark = pytest.mark.slow
+
 
 class User:
     def __init__(self, nodes: int = 5) -> None:
@@ -71,7 +73,7 @@ def test_second_put_replaces_the_first_and_survives_a_rewind() -> None:
     assert user.session.simulation.world.state_digest() == digest
 
 
-@pytest.mark.parametrize("nodes", [5, pytest.param(100, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("nodes", [5, pytest.param(100, marks=pytest.mark.long)])
 def test_every_put_is_traced_at_its_coordinator_despite_sampling(nodes: int) -> None:
     user = User(nodes)
     for number in range(1, 6):

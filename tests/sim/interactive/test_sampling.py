@@ -58,6 +58,7 @@ def watch_a_large_world() -> tuple[ClusterView, ClusterView, str]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_large_simulation_samples_some_nodes_and_counts_all() -> None:
     _, view, killed = watch_a_large_world()
     last = view.sample
@@ -75,6 +76,7 @@ def test_large_simulation_samples_some_nodes_and_counts_all() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.wording
 def test_wording_of_a_sampled_world() -> None:
     healthy, view, _ = watch_a_large_world()
@@ -104,6 +106,7 @@ def test_sampled_nodes_are_spread_evenly() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("size", "observed"), [(64, 64), (65, WATCHED)])
 def test_the_sides_of_a_split_include_unsampled_nodes(size: int, observed: int) -> None:
     session = WatchSession(Setup(3, size, rooms=0, answers_per_s=0))
@@ -123,6 +126,7 @@ def test_the_sides_of_a_split_include_unsampled_nodes(size: int, observed: int) 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("faults", [["split n2,n4"], ["split n2,n3,n4", "kill n3"], ["isolate n2"]])
 def test_the_sample_has_a_node_on_every_side(faults: list[str]) -> None:
     session = WatchSession(Setup(3, 65, rooms=0, answers_per_s=0))
@@ -143,6 +147,7 @@ def test_the_sample_has_a_node_on_every_side(faults: list[str]) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_counts_from_a_sample_are_lower_bounds() -> None:
     session = WatchSession(Setup(3, 65, rooms=0, answers_per_s=100))
     view = fold(ClusterView(), play(session, START + 4 * SECOND))

@@ -63,6 +63,7 @@ def do(watch: WatchSession, verb: str, name: str = "") -> SimResponse:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @settings(max_examples=12)
 @given(st.lists(st.integers(1, 900 * MS), max_size=12), st.lists(st.booleans(), max_size=8))
 def test_step_sizes_do_not_affect_the_result(cuts: list[int], steps: list[bool]) -> None:
@@ -81,6 +82,7 @@ def test_step_sizes_do_not_affect_the_result(cuts: list[int], steps: list[bool])
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_rewind_reproduces_the_same_state(seed: int) -> None:
     rng = Random(seed)
@@ -101,6 +103,7 @@ def test_rewind_reproduces_the_same_state(seed: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_commands_after_a_rewind_replace_the_old_future() -> None:
     watch = WatchSession(Setup(5, 5))
     play(watch, START + 8 * SECOND)
@@ -114,6 +117,7 @@ def test_commands_after_a_rewind_replace_the_old_future() -> None:
     assert digest(watch) != killed
 
 
+@pytest.mark.slow
 def test_faults_are_rejected_during_a_rewind() -> None:
     watch = WatchSession(Setup(5, 4))
     play(watch, START + 5 * SECOND)
@@ -138,6 +142,7 @@ def test_commands_are_rejected_during_a_rewind_without_faults_to_replay() -> Non
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_every_manual_fault_can_be_undone() -> None:
     watch = WatchSession(Setup(2, 5))
     world = watch.simulation.world
@@ -166,6 +171,7 @@ def test_every_manual_fault_can_be_undone() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_scheduled_faults_are_reported_as_facts() -> None:
     watch = WatchSession(Setup(3, 5, "hell", 60 * SECOND))
     facts = play(watch, START + 30 * SECOND)
@@ -174,6 +180,7 @@ def test_scheduled_faults_are_reported_as_facts() -> None:
     assert any(isinstance(f.payload, FaultHealed) for f in facts)
 
 
+@pytest.mark.slow
 def test_step_advances_by_one_event_or_to_the_next_fact() -> None:
     watch = WatchSession(Setup(4, 5))
     play(watch, START + 6 * SECOND)
@@ -184,6 +191,7 @@ def test_step_advances_by_one_event_or_to_the_next_fact() -> None:
     assert answer.facts
 
 
+@pytest.mark.slow
 def test_sampling_reports_both_ends_of_a_message_or_neither() -> None:
     watch = WatchSession(Setup(4, 5))
     facts = play(watch, START + 8 * SECOND, thin=7)
@@ -202,6 +210,7 @@ def test_sampling_reports_both_ends_of_a_message_or_neither() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_every_acknowledged_answer_is_readable_without_faults() -> None:
     watch = WatchSession(Setup(6, 5))
     facts = play(watch, START + 40 * SECOND)
@@ -212,6 +221,7 @@ def test_every_acknowledged_answer_is_readable_without_faults() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [1, 2])
 def test_no_acknowledged_answer_is_lost_after_kills(seed: int) -> None:
     watch = WatchSession(Setup(seed, 5, "kills", 20 * SECOND))
@@ -221,6 +231,7 @@ def test_no_acknowledged_answer_is_lost_after_kills(seed: int) -> None:
     assert last.audited
 
 
+@pytest.mark.slow
 def test_links_can_be_cut_and_healed_manually() -> None:
     watch = WatchSession(Setup(4, 5))
     play(watch, START + 6 * SECOND)
@@ -238,6 +249,7 @@ def test_links_can_be_cut_and_healed_manually() -> None:
     assert watch.handle_command(parse_fault("heal")).rejection == "nothing-to-undo"
 
 
+@pytest.mark.slow
 def test_interactive_simulation_supports_other_architectures() -> None:
     watch = WatchSession(Setup(4, 3, architecture="majority"))
     facts = play(watch, START + 8 * SECOND)
@@ -246,6 +258,7 @@ def test_interactive_simulation_supports_other_architectures() -> None:
     assert watch.handle_command(parse_fault("leave n3")).rejection == ""
 
 
+@pytest.mark.slow
 def test_zero_rate_generates_no_load() -> None:
     watch = WatchSession(Setup(4, 3, answers_per_s=0))
     play(watch, START + 8 * SECOND)
@@ -256,6 +269,7 @@ def test_zero_rate_generates_no_load() -> None:
     assert watch.simulation.players.acknowledged
 
 
+@pytest.mark.slow
 def test_packet_loss_applies_to_new_nodes_too_until_it_is_undone() -> None:
     watch = WatchSession(Setup(5, 3, answers_per_s=0))
     play(watch, START + 3 * SECOND)
@@ -278,6 +292,7 @@ def test_packet_loss_applies_to_new_nodes_too_until_it_is_undone() -> None:
     assert watch.handle_command(FaultAction("lose", amount=91)).rejection == "out-of-range"
 
 
+@pytest.mark.slow
 def test_a_long_run_keeps_no_growing_history(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("cluster.sim.clients.quiz.KEYS_MAX", 1)
     monkeypatch.setattr("cluster.sim.interactive.session.ARCHIVED_RECEIPTS", 2)

@@ -227,6 +227,7 @@ def acknowledge_too_early() -> InvariantBrokenError:
     return error
 
 
+@pytest.mark.slow
 def test_acknowledgement_with_fewer_than_w_durable_replicas_is_detected() -> None:
     error = acknowledge_too_early()
     assert (error.code, error.numbers) == ("write-not-durable", {"copies": 1, "needed": 2})
@@ -368,6 +369,7 @@ def test_queue_over_its_limit_is_detected() -> None:
     assert "timers" in error.message
 
 
+@pytest.mark.slow
 def test_record_dropped_before_an_owner_has_it_is_detected() -> None:
     made = world(4)
     ring = made.hosts[N1].node.placement.ring
@@ -383,6 +385,7 @@ def test_record_dropped_before_an_owner_has_it_is_detected() -> None:
     invariant.on_persist(host, drop)
 
 
+@pytest.mark.slow
 def test_missing_or_unclosed_incident_is_detected() -> None:
     made = world(3)
     invariant = IncidentInvariant(judged(made))
@@ -413,6 +416,7 @@ def serve_a_missing_key() -> InvariantBrokenError:
     return error
 
 
+@pytest.mark.slow
 def test_owner_that_serves_a_key_it_lacks_is_detected() -> None:
     error = serve_a_missing_key()
     assert error.code == "owner-lacks-key"

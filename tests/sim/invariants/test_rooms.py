@@ -52,6 +52,7 @@ def test_replies_without_a_checkpoint_are_detected(
     assert first_broken("kills") == "scores"
 
 
+@pytest.mark.slow
 def test_reused_token_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     def same(self: ClaimAttempts, room: str, floor: int) -> Token:
         out = getattr(self, "_out")  # noqa: B009
@@ -70,6 +71,7 @@ def test_room_that_is_never_restarted_is_detected(monkeypatch: pytest.MonkeyPatc
     assert first_broken("kills", known=6) in ("names", "liveness")
 
 
+@pytest.mark.slow
 def test_ignored_fencing_token_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     def forgetful(_self: RoomRouter, _room: str, _token: Token) -> None:
         return None
@@ -79,6 +81,7 @@ def test_ignored_fencing_token_is_detected(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_question_without_a_timer_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RoomRunner, "restore_timers", lambda _self, _process: None)
     assert first_broken("kills") in ("names", "liveness")

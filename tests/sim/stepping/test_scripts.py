@@ -42,6 +42,7 @@ def test_dropped_reply_leaves_an_applied_increment_unknown() -> None:
         simulation.drop(kind="letter")
 
 
+@pytest.mark.slow
 async def test_cue_holds_and_delivers_a_message() -> None:
     text = "on key\nhold n1 * heartbeat\nhold\ndeliver * * heartbeat"
     hold, pause, deliver = read(fenced("cue", text)).slides[0].cues[0].steps

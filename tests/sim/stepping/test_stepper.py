@@ -56,6 +56,7 @@ def on_disk(simulation: InteractiveSim) -> dict[str, tuple[str, ...]]:
     }
 
 
+@pytest.mark.slow
 def test_time_stands_still_until_a_step() -> None:
     simulation = stepping()
     play(simulation, "put n4 cat new; deliver")
@@ -64,6 +65,7 @@ def test_time_stands_still_until_a_step() -> None:
     assert (simulation.world.state_digest(), simulation.world.now) == (digest, now)
 
 
+@pytest.mark.slow
 def test_dropped_tcp_message_takes_its_connection_with_it() -> None:
     simulation = stepping()
     state = play(simulation, "put n4 cat a; deliver; deliver n4 n5 write; put n4 cat b")
@@ -82,6 +84,7 @@ def test_dropped_tcp_message_takes_its_connection_with_it() -> None:
     assert state.forecast == 'A read with R=1 through n3 would return "old".'
 
 
+@pytest.mark.slow
 def test_held_message_stays_held_until_its_connection_times_out() -> None:
     simulation = stepping()
     play(simulation, "put n4 cat new; deliver; hold n4 n3 write")
@@ -95,6 +98,7 @@ def test_held_message_stays_held_until_its_connection_times_out() -> None:
     assert ("n4", "n3", "write") not in waiting(state)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["drop n4 client reply", "hold n4 client reply; fire client"])
 def test_client_without_a_reply_does_not_know_the_outcome(ending: str) -> None:
     simulation = stepping()
@@ -107,6 +111,7 @@ def test_client_without_a_reply_does_not_know_the_outcome(ending: str) -> None:
     assert set(on_disk(simulation).values()) == {("new",)}
 
 
+@pytest.mark.slow
 def test_read_repair_belongs_to_the_read() -> None:
     simulation = stepping()
     play(simulation, "put n4 cat new; deliver; hold n4 n3 write; deliver; deliver; deliver")
@@ -119,12 +124,14 @@ def test_read_repair_belongs_to_the_read() -> None:
     assert on_disk(simulation)["n3"] == ("new",)
 
 
+@pytest.mark.slow
 def test_timer_that_fires_while_a_message_travels_is_reported() -> None:
     state = play(stepping(), "slow n4 100ms; get n4 cat; deliver")
     assert "the slow-read timer on n4 expired meanwhile" in state.sentence
     assert waiting(state) == [("n4", "n5", "read"), ("n4", "n3", "read")]
 
 
+@pytest.mark.slow
 def test_probe_that_loses_every_message_ends_in_a_suspicion() -> None:
     simulation = stepping()
     state = play(simulation, "probe n1 n2; drop n1 n2 ping; fire")
@@ -137,6 +144,7 @@ def test_probe_that_loses_every_message_ends_in_a_suspicion() -> None:
     assert state.progress == "has ended, and n1 considers n2 alive"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "line", ["back", "deliver", "fire", "step", "drop n9 n1 write", "drop n1 n1 *", "probe n1 n1"]
 )
@@ -148,6 +156,7 @@ def test_rejected_command_changes_nothing(line: str) -> None:
     assert (simulation.stepper.state(), simulation.done, simulation.world.state_digest()) == before
 
 
+@pytest.mark.slow
 def test_command_that_can_never_match_is_rejected() -> None:
     simulation = stepping()
     for line in ("drop client n1 write", "hold n1 n2 reply", "drop n1 * request", "hold * client ack"):  # fmt: skip
@@ -160,6 +169,7 @@ def test_command_that_can_never_match_is_rejected() -> None:
             parse_step(f"drop n1 n2 write {position}")
 
 
+@pytest.mark.slow
 def test_step_mode_waits_until_the_cluster_has_formed() -> None:
     simulation = InteractiveSim(Setup(1, 5))
     state = play(simulation, "step; put n1 cat new")
@@ -169,6 +179,7 @@ def test_step_mode_waits_until_the_cluster_has_formed() -> None:
     assert [replica.values for replica in state.replicas] == [("new",)] * 3
 
 
+@pytest.mark.slow
 def test_read_of_a_missing_key_explains_why_it_asks_more_than_r_nodes() -> None:
     simulation = stepping()
     assert "beyond R" not in play(simulation, "get n4 cat; deliver").sentence
@@ -182,6 +193,7 @@ def test_read_of_a_missing_key_explains_why_it_asks_more_than_r_nodes() -> None:
     assert "value (none)" in labels
 
 
+@pytest.mark.slow
 def test_sentence_explains_a_wait_and_the_effect_of_an_earlier_choice() -> None:
     simulation = stepping()
     assert "for the key dog" in play(simulation, "drop n1 n2 write dog").sentence
@@ -208,6 +220,7 @@ def test_invalid_text_is_rejected(text: str) -> None:
         parse_step(text)
 
 
+@pytest.mark.slow
 def test_gate_that_stops_nothing_keeps_the_run() -> None:
     digests = set()
     for is_open in (False, True):
@@ -221,6 +234,7 @@ def test_gate_that_stops_nothing_keeps_the_run() -> None:
     assert len(digests) == 1
 
 
+@pytest.mark.slow
 def test_rewind_repeats_the_choices() -> None:
     session = WatchSession(Setup(1, 3, rooms=0, answers_per_s=0))
     while session.handle_command(AdvanceTime(START + SECOND, SECOND)).behind:
@@ -371,6 +385,7 @@ def walk(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("architecture", ARCHITECTURES)
 def test_explanations_and_undo_match_the_simulator(
     architecture: ArchitectureName, monkeypatch: pytest.MonkeyPatch
@@ -407,6 +422,7 @@ def test_delivering_every_message_completes_an_operation_under_load(
         assert state.progress == result
 
 
+@pytest.mark.slow
 def test_nodes_keep_their_roles_when_the_last_node_is_killed() -> None:
     simulation = stepping()
     before = play(simulation, "put n4 cat new; deliver; kill n1; kill n2; kill n3; kill n5")

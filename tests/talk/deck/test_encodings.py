@@ -45,6 +45,7 @@ def opened(folder: Path, data: bytes) -> Deck:
     return open_deck(str(path), measures=MEASURES, experiment_names=frozenset(PAIRS))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("ends", ["\n", "\r\n", "\r"])
 def test_encoding_and_line_endings_do_not_affect_the_deck(

@@ -181,6 +181,7 @@ def test_markdown_error_is_reported_with_its_line(text: str, line: int, expected
     found(mistake(text), line, expected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("body", "line", "expected"), CUES)
 @pytest.mark.wording
 def test_cue_error_is_reported_with_its_line(body: str, line: int, expected: str) -> None:
@@ -212,6 +213,7 @@ def test_start_must_be_the_first_line_of_a_slide() -> None:
     found(mistake(fenced("cue", CUE) + fenced("cue", "start nodes=3")), 8, "must be the first line")
 
 
+@pytest.mark.slow
 def test_every_tabulated_error_has_the_right_line() -> None:
     need = fenced("cue", "start nodes=5 rooms=12") + "\n---\n\n"
     cue = fenced("cue", CUE)
@@ -253,6 +255,7 @@ PIECES = st.sampled_from(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @given(st.lists(PIECES | st.text(max_size=30), max_size=14).map("\n".join))
 def test_arbitrary_text_raises_only_deck_errors(text: str) -> None:
     error = tried(text)
@@ -361,6 +364,7 @@ def test_multiple_errors_have_this_wording(tmp_path: Path) -> None:
         assert words in error.sentence
 
 
+@pytest.mark.slow
 def test_too_many_slides_give_one_error(tmp_path: Path) -> None:
     slides = "\n<!-- end_slide -->\n\n".join(f"Slide {n}\n===" for n in range(SLIDES_MAX + 20))
     (tmp_path / "many.md").write_text(slides)
@@ -392,6 +396,7 @@ def test_non_text_file_is_rejected_without_blocking(kind: str, tmp_path: Path) -
     assert find_deck_errors(str(path))[0].sentence == caught.value.sentence
 
 
+@pytest.mark.slow
 @given(st.lists(st.sampled_from(sorted(set(MANY.splitlines()))), max_size=25))
 def test_error_list_is_consistent_with_the_first_error(
     tmp_path_factory: pytest.TempPathFactory, lines: list[str]
@@ -408,6 +413,7 @@ def test_error_list_is_consistent_with_the_first_error(
     assert {(error.path, error.line) for error in first} <= {(e.path, e.line) for e in found}
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize(
     ("content", "phrase"),

@@ -82,6 +82,7 @@ def test_file_block_without_a_path_is_plain_code() -> None:
     assert shown(block) == ["room.ex"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", ["masterless", "./demo.sh"])
 def test_only_the_bundled_talk_names_the_command_that_started_it(
     program: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

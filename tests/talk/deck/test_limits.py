@@ -32,6 +32,7 @@ REJECTED = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", REJECTED)
 def test_deck_beyond_a_limit_is_rejected(tmp_path: Path, name: str) -> None:
     (tmp_path / "code.py").write_text("pass\n")

@@ -159,6 +159,7 @@ def test_missing_note_and_empty_slide_get_warnings() -> None:
     assert kinds("x\n\n<!-- pause -->\n") == {"empty"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("written", "meant"),
     [("life", "live"), ("cues", "cue"), ("claims", "claim"), ("elixr", "elixir"), ("elixir", "")],

@@ -41,6 +41,7 @@ def test_complete_guide_example_has_no_warnings() -> None:
     assert len(EXAMPLES) > 3
 
 
+@pytest.mark.slow
 async def test_guide_example_audits_a_cluster_with_a_dead_node() -> None:
     (text,) = (example for example in EXAMPLES if "\naudit\n" in example)
     deck = read_deck(text, "guide.md", measures=MEASURES)

@@ -43,5 +43,6 @@ def test_lint_mentions_too_few_or_too_many_marks(
     assert ("instead of 2" in capsys.readouterr().out) == is_noted
 
 
+@pytest.mark.slow
 def test_bundled_talk_has_no_misspellings() -> None:
     assert not list(find_misspellings(bundled_outline().deck))

@@ -15,6 +15,7 @@ from tui.names import Action
 WRITE = ("w", *"cat", "enter", *"meow", "enter")
 
 
+@pytest.mark.slow
 async def test_reader_completes_a_lesson_with_the_dashboard_keys(tmp_path: Path) -> None:
     async with tutorial(tmp_path / "progress") as reader:
         await reader.press("enter")
@@ -87,6 +88,7 @@ async def test_lesson_recovers_after_the_wrong_node_is_killed(tmp_path: Path) ->
         assert (reader.state.current, reader.state.outcomes) == (0, {})
 
 
+@pytest.mark.slow
 async def test_page_keys_move_through_a_lesson(tmp_path: Path) -> None:
     async with tutorial(tmp_path / "progress") as reader:
         await reader.press("pagedown")
@@ -104,6 +106,7 @@ async def test_page_keys_move_through_a_lesson(tmp_path: Path) -> None:
         assert (reader.app.in_menu, reader.state.shown) == (False, 2)
 
 
+@pytest.mark.slow
 async def test_page_key_that_cannot_move_is_answered_and_not_queued(tmp_path: Path) -> None:
     async with tutorial(tmp_path / "progress") as reader:
         app = reader.app
@@ -129,6 +132,7 @@ async def test_page_key_that_cannot_move_is_answered_and_not_queued(tmp_path: Pa
         assert reader.state.next_action == "act"
 
 
+@pytest.mark.slow
 async def test_page_down_does_not_reveal_the_hint_of_a_challenge(tmp_path: Path) -> None:
     async with tutorial(tmp_path / "progress", open_lessons()[10]) as reader:
         await reader.press("enter")
@@ -137,6 +141,7 @@ async def test_page_down_does_not_reveal_the_hint_of_a_challenge(tmp_path: Path)
         assert reader.app.state.notice
 
 
+@pytest.mark.slow
 async def test_page_keys_scroll_a_tab_that_scrolls_and_leave_any_other(tmp_path: Path) -> None:
     async with tutorial(tmp_path / "progress") as reader:
         await reader.press("enter")
@@ -150,6 +155,7 @@ async def test_page_keys_scroll_a_tab_that_scrolls_and_leave_any_other(tmp_path:
         assert reader.state.next_action == "act"
 
 
+@pytest.mark.slow
 async def test_escape_leaves_another_tab_then_the_lesson_then_the_tutorial(tmp_path: Path) -> None:
     async with tutorial(tmp_path / "progress") as reader:
         await reader.press("enter")
@@ -161,6 +167,7 @@ async def test_escape_leaves_another_tab_then_the_lesson_then_the_tutorial(tmp_p
         assert reader.app.switching
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_the_arrow_of_a_cued_read_names_its_value(tmp_path: Path) -> None:
     lesson = short_lesson("write cat meow n4\n", "write cat meow n4\nread cat n1\nsleep 1s\n")

@@ -119,6 +119,7 @@ def test_figures_in_the_hashing_lesson_match_the_ring() -> None:
     assert load_limit(48, 6, RingConfig().load_slack) == 9
 
 
+@pytest.mark.slow
 async def test_lesson_begins_after_the_initial_transfers() -> None:
     filling = list[int]()
 
@@ -150,6 +151,7 @@ async def test_failed_claim_is_reported_with_its_measured_value() -> None:
     assert (result.state, result.measured.value) == ("broken", 2)
 
 
+@pytest.mark.slow
 async def test_step_after_an_unexpected_result_gets_a_new_cluster() -> None:
     phases = set[tuple[int, str]]()
     state = await run_lesson(
@@ -161,6 +163,7 @@ async def test_step_after_an_unexpected_result_gets_a_new_cluster() -> None:
     assert state.outcomes[1].is_as_expected
 
 
+@pytest.mark.slow
 async def test_wait_that_times_out_does_not_block_the_lesson() -> None:
     lesson = short_lesson("believing-dead n3 = all within 10s", "deaths-of n1 >= 1 within 1s")
     state = await run_lesson(lesson, SimulatedLessonBackend(1))
@@ -194,6 +197,7 @@ async def test_lesson_passes_on_real_nodes(lesson: Lesson) -> None:
     assert has_passed(state), "\n".join(format_step_results(state))
 
 
+@pytest.mark.slow
 async def test_example_in_the_manual_passes() -> None:
     example = (
         page_files()["teaching/writing-lessons"]

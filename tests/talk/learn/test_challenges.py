@@ -89,6 +89,7 @@ def test_wait_in_step_mode_is_rejected() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_challenge_is_solved_on_the_step_screen_after_an_undo(tmp_path: Path) -> None:
     async with tutorial(tmp_path / "progress", LESSONS[11]) as reader:
         await reader.press("enter")

@@ -52,6 +52,7 @@ def test_misspelled_command_is_reported(tmp_path: Path, capsys: pytest.CaptureFi
     assert f"{path}:{TEXT.splitlines().index('<!-- pause -->') + 1}:" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("argument", ["0", "99", "x", pytest.param("x" * 5_000, id="long")])
 def test_unknown_lesson_is_a_usage_error(argument: str) -> None:
     with pytest.raises(CommandError) as caught:
@@ -59,6 +60,7 @@ def test_unknown_lesson_is_a_usage_error(argument: str) -> None:
     assert caught.value.code == EXIT_USAGE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["page.pdf", "missing/page.html", "directory.html"])
 def test_export_path_is_rejected_before_recording(
     name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]

@@ -56,6 +56,7 @@ def assert_enter_accepts_the_suggested_write(visitor: Visitor) -> None:
     submit.assert_called_once_with("put", shown.key, shown.value)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("number", [lesson.number for lesson in LESSONS])
 async def test_page_shows_only_what_its_step_discusses(tmp_path: Path, number: int) -> None:
     async with visit(tmp_path, number) as visitor:

@@ -30,6 +30,7 @@ GIVEAWAYS = {
 """Texts of the dashboard that would answer a question, by lesson and step."""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("number", [each.number for each in LESSONS if not each.steps[0].hints])
 async def test_lesson_is_finished_without_typing(tmp_path: Path, number: int) -> None:
     async with visit(tmp_path, number) as visitor:
@@ -46,6 +47,7 @@ async def test_lesson_is_finished_without_typing(tmp_path: Path, number: int) ->
         assert state.lesson.progress_id in visitor.app.completed.names
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("number", [each.number for each in LESSONS if each.steps[0].hints])
 async def test_challenge_is_solved_without_typing(tmp_path: Path, number: int) -> None:
     async with visit(tmp_path, number) as visitor:

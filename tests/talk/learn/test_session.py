@@ -17,6 +17,7 @@ class ExitingBackend(SimulatedLessonBackend):
         return self.exited
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("during_cue", "expected"), [(False, "rebuild"), (True, "advance")])
 async def test_exit_between_actions_starts_a_detour(during_cue: bool, expected: str) -> None:
     backend = ExitingBackend(1)

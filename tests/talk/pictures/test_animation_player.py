@@ -28,6 +28,7 @@ def test_deck_wave_names_match_the_simulated_waves() -> None:
     assert KIND in LIVES
 
 
+@pytest.mark.slow
 def test_animation_clock_runs_pauses_and_resets() -> None:
     screening = AnimationPlayer(1)
     screening.film = record_broadcast_traces(1, 30)
@@ -40,6 +41,7 @@ def test_animation_clock_runs_pauses_and_resets() -> None:
     assert screening.update_position_us(ROUND, 15.0, frozen=False) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_full_mesh_is_drawn_completely_without_a_simulation() -> None:
     mesh = Diagram(KIND, "mesh")
@@ -64,6 +66,7 @@ def test_a_full_mesh_fits_every_size() -> None:
             assert_known_roles(frame)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_wave_does_not_start_before_its_animation_is_ready() -> None:
     screening = AnimationPlayer(1)
@@ -74,6 +77,7 @@ def test_wave_does_not_start_before_its_animation_is_ready() -> None:
     assert screening.update_position_us(CALM, 9.0, frozen=False) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_named_wave_stops_at_its_end_and_the_default_loops() -> None:
     timeline = record_broadcast_traces(1, 30)

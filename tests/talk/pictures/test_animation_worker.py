@@ -13,6 +13,8 @@ from talk.pictures.animations import simulate_pipelines
 WITHIN_S = 60.0
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 async def test_cancelled_animation_leaves_no_process(
     monkeypatch: pytest.MonkeyPatch,

@@ -37,6 +37,7 @@ def numbers_on_fill(step, size: Size, fill: str) -> list[int]:
     return sorted(int(room[1]) for room in rooms if room)
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 @BOTH_PACES
 def test_rooms_that_were_down_are_those_that_restart(size: Size, pace: Pace) -> None:
@@ -50,6 +51,7 @@ def test_rooms_that_were_down_are_those_that_restart(size: Size, pace: Pace) -> 
     assert re.search(r"n3\W+dead", body_text(steps[-1], *size))
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_blank_row_separates_the_stages_from_the_caption(size: Size) -> None:
     lines = body_text(steps_of(KILL)[-1], *size).splitlines()
@@ -57,6 +59,7 @@ def test_blank_row_separates_the_stages_from_the_caption(size: Size) -> None:
     assert not lines[caption - 1].strip()
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_failover_is_the_last_stage_below_the_lanes(size: Size) -> None:
     step = steps_of(FAILOVER)[-1]
@@ -64,6 +67,7 @@ def test_failover_is_the_last_stage_below_the_lanes(size: Size) -> None:
     assert text_on_fill(step, size, "selection") == ["✓ Failover"]
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_each_slice_names_the_node_with_the_highest_score(size: Size) -> None:
     def winners(count: int) -> list[str]:
@@ -82,11 +86,13 @@ def test_each_slice_names_the_node_with_the_highest_score(size: Size) -> None:
     assert [text[-2:] for text in text_on_fill(after, size, "accent")] == ["n6", "n6"]
 
 
+@pytest.mark.slow
 def test_wheel_with_too_many_partitions_is_unrolled() -> None:
     step = replace(steps_of(KILL)[0], live=Diagram("wheel", options={"slice": "5"}))
     assert "64 partitions" in body_text(step)
 
 
+@pytest.mark.slow
 def test_stated_percentages_are_those_of_the_elixir_test() -> None:
     source = (PROJECT / "test" / "placement_test.exs").read_text("utf-8")
     scored, modulo = (int(count) for count in re.findall(r"==\s+(\d_\d{3})\n", source))
@@ -94,6 +100,7 @@ def test_stated_percentages_are_those_of_the_elixir_test() -> None:
     assert re.findall(r"(\d+)% of rooms", words) == [f"{modulo / 100:.0f}", f"{scored / 100:.0f}"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("glyphs", ["braille", "ascii"])
 def test_both_winners_keep_their_colours_after_the_merge(glyphs: str) -> None:
     split, merged, *_ = (
@@ -112,6 +119,7 @@ def test_both_winners_keep_their_colours_after_the_merge(glyphs: str) -> None:
         assert letters(merged, fill) == letters(split, fill) != set()
 
 
+@pytest.mark.slow
 def test_result_of_ra_follows_its_code_and_has_the_scripts_number_of_races() -> None:
     (races,) = re.findall(r"races = (\d+)", (PROJECT / "ecosystem/prize.exs").read_text("utf-8"))
     *_, code, result = steps_of(PRIZE)
@@ -119,6 +127,7 @@ def test_result_of_ra_follows_its_code_and_has_the_scripts_number_of_races() -> 
     assert re.search(rf"(?s)too_late.*█.*{races} of {races} races", body_text(result, 120, 36))
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 @BOTH_PACES
 def test_returning_node_and_its_rooms_are_marked(size: Size, pace: Pace) -> None:
@@ -133,6 +142,7 @@ def test_returning_node_and_its_rooms_are_marked(size: Size, pace: Pace) -> None
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("title", "old", "new", "measure"),
     [
@@ -176,6 +186,7 @@ def test_question_about_lost_writes_ends_on_a_lost_write(pace: Pace) -> None:
         ]
 
 
+@pytest.mark.slow
 def test_a_room_that_outlives_its_duplicate_has_not_restarted() -> None:
     before, _, after = steps_of("Can there be two copies of my process")
     stayed = {

@@ -25,6 +25,7 @@ def lines_of(path: Path) -> tuple[str, ...]:
     return tuple(path.read_text(encoding="utf-8").split("\n"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("language", ["elixir", "python", "no such language"])
 def test_highlighting_preserves_the_text(language: str) -> None:
     for path in FILES.get(language, FILES["elixir"]):

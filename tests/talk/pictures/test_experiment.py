@@ -30,6 +30,7 @@ def nodes_with_large_b(step: SlideScene, size: Size) -> list[str]:
     return re.findall(r"(n\d) B\b", paint_slide(step, *size).words)
 
 
+@pytest.mark.slow
 def test_every_split_of_five_nodes_has_the_same_small_side() -> None:
     sides = {
         slide.number: act.args[-1]
@@ -40,6 +41,7 @@ def test_every_split_of_five_nodes_has_the_same_small_side() -> None:
     assert sides == dict.fromkeys((10, 13, 19, 20, 26), ",".join(SMALL_SIDE))
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 @pytest.mark.parametrize(
     ("title", "word", "in_split", "after_heal"),
@@ -62,6 +64,7 @@ def test_outcome_agrees_with_the_cards(
         assert "answer B" not in body_text(step, *size)
 
 
+@pytest.mark.slow
 def test_write_without_a_response_has_an_unknown_outcome() -> None:
     step = stories(REFUSED)[-1]
     writes = tuple(write._replace(steps=write.steps[:1]) for write in step.playing.writes)
@@ -69,6 +72,7 @@ def test_write_without_a_response_has_an_unknown_outcome() -> None:
     assert "UNKNOWN:" in paint_slide(step, 100, 30).words
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_cards_keep_their_columns_in_all_three_experiments(size: Size) -> None:
     steps = [step for title in (LOST, REFUSED, KEPT) for step in stories(title)]
@@ -76,6 +80,7 @@ def test_cards_keep_their_columns_in_all_three_experiments(size: Size) -> None:
     assert len({re.sub("[█┆]", " ", header) for header in headers}) == 1
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 @pytest.mark.parametrize(("title", "replies"), [(LOST, 0), (REFUSED, 1), (KEPT, 1)])
 def test_got_it_follows_the_replies_that_it_waited_for(
@@ -86,6 +91,7 @@ def test_got_it_follows_the_replies_that_it_waited_for(
     assert "".join(lines[: responses[-1]]).count("stored") == replies
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_quorum_is_reached_before_the_third_replica_has_the_answer(size: Size) -> None:
     steps = stories(QUORUM)
@@ -94,6 +100,7 @@ def test_quorum_is_reached_before_the_third_replica_has_the_answer(size: Size) -
     assert re.search(r"(?s)write B.*write B.*Got it.*late reply", body_text(steps[-1], *size))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("title", "replays"),
     [
@@ -111,6 +118,7 @@ def test_picture_that_is_behind_its_cluster_is_labelled(title: str, replays: lis
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("title", "old", "new", "measure"),
     [
@@ -125,6 +133,7 @@ async def test_claims_notice_a_wrong_script(title: str, old: str, new: str, meas
     assert measure in failed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "node", ["n3", *(pytest.param(f"n{n}", marks=pytest.mark.slow) for n in (1, 2, 4, 5))]
 )
@@ -137,6 +146,7 @@ async def test_kill_moves_only_the_tiles_of_the_dead_node(node: str) -> None:
         assert all(new.startswith(old.rstrip()) for old, new in rows)
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_leaving_node_is_marked_until_it_has_left(size: Size) -> None:
     before, code, after = (body_text(step, *size) for step in steps_of(DRAIN))
@@ -146,12 +156,14 @@ def test_leaving_node_is_marked_until_it_has_left(size: Size) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_claims_of_the_drain_fail_if_the_node_just_stops() -> None:
     failed, _ = await run_changed_slide(DRAIN, r"leave n1\nwait handed-over.*", "kill n1\nsleep 9s")
     assert {"handed-over", "restarts"} <= set(failed)
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_other_players_answer_also_reaches_all_its_replicas() -> None:
     script = """write your-choice B n4
 write other-choice C n1
@@ -165,6 +177,7 @@ C is kept: copies other-choice = 3 at end
     assert failed == []
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_write_of_another_key_has_only_its_answer_and_its_reply(size: Size) -> None:
     lines = body_text(stories(KEPT)[-2], *size).splitlines()

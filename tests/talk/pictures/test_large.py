@@ -59,6 +59,7 @@ def test_spike_does_not_flatten_the_chart_scale() -> None:
     assert chart_maximum([[None], []]) == 1.0
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_dead_node_has_a_dashed_curve_and_no_rate() -> None:
     for width, height in ((62, 32), (74, 11), (74, 7)):
@@ -72,6 +73,7 @@ def test_dead_node_has_a_dashed_curve_and_no_rate() -> None:
     assert "╌" not in "".join(paint_nodes(scene_at(KILLED - SECOND), 62, 32).lines())
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_newly_opened_room_is_highlighted_briefly() -> None:
     assert not on(tiles(rooms_at(CALM, fallen)), "accent")
@@ -80,6 +82,7 @@ def test_newly_opened_room_is_highlighted_briefly() -> None:
     assert not on(tiles(rooms_at(HOME_AGAIN + 7 * SECOND, fallen)), "accent")
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_duplicate_room_has_two_marked_tiles_and_a_legend() -> None:
     frame = tiles(rooms_at(TWINS, twins))
@@ -88,16 +91,19 @@ def test_duplicate_room_has_two_marked_tiles_and_a_legend() -> None:
     assert "= runs twice" in "".join(frame.lines())
 
 
+@pytest.mark.slow
 def test_tiles_are_omitted_for_a_thousand_rooms() -> None:
     assert paint_room_tiles(rooms_at(CALM, thousand), 114, 18) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), [(114, 18), (114, 12), (74, 9)])
 def test_every_room_has_one_tile(width: int, height: int) -> None:
     running = on(tiles(rooms_at(CALM, fallen), width, height), "done.bg")
     assert sorted(map(int, re.findall(r"\d+", running))) == list(range(1, 41))
 
 
+@pytest.mark.slow
 def test_matrix_names_a_cut_link() -> None:
     def cut(teller: Teller) -> None:
         teller.say(LAB, START + 3 * SECOND, FaultInjected("cut", NodeId("n1"), (NodeId("n3"),)))
@@ -107,6 +113,7 @@ def test_matrix_names_a_cut_link() -> None:
     assert not on(paint_membership(scene_at(KILLED - SECOND), 74, 14), "bad")
 
 
+@pytest.mark.slow
 def test_tally_counts_the_kills_of_each_node() -> None:
     before, after = (
         paint_kill_counts(scene_at(at), 74, 1).lines()[0] for at in (KILLED - MS, RECOVERED)

@@ -77,6 +77,7 @@ def test_a_large_picture_has_every_number_and_every_claim(name: str) -> None:
     assert f"{len(record.claims)} of {len(record.claims)} claims held" in text
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_bar_length_grows_with_the_value_and_zero_has_no_bar() -> None:
     record = played("two-masters")[0]
@@ -91,6 +92,7 @@ def test_bar_length_grows_with_the_value_and_zero_has_no_bar() -> None:
     assert 0 < lines[three].count("█") < lines[three + 1].count("█")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), [*SIZES, (80, 12)])
 @pytest.mark.wording
 def test_a_broken_claim_is_never_left_out(width: int, height: int) -> None:
@@ -104,6 +106,7 @@ def test_a_broken_claim_is_never_left_out(width: int, height: int) -> None:
     assert "✕ 5 of 6 claims held" in text
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_claims_that_the_slide_shows_are_not_painted_twice() -> None:
     text = painted("two-masters", 116, 19, claimed=True)
@@ -112,6 +115,7 @@ def test_claims_that_the_slide_shows_are_not_painted_twice() -> None:
     assert "acknowledged writes lost" in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("width", "height", "asked"), [(114, 19, 2), (74, 10, 1), (74, 8, 0)])
 def test_key_figures_are_large_if_the_slide_shows_the_claims(
     width: int, height: int, asked: int
@@ -128,6 +132,7 @@ def test_key_figures_are_large_if_the_slide_shows_the_claims(
         assert any(line.endswith("writes") and "█" in line for line in lines), "small bars instead"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SHOWN)
 def test_picture_renders_in_ascii_at_any_size(name: str) -> None:
     record, progress = played(name)
@@ -141,6 +146,7 @@ def test_picture_renders_in_ascii_at_any_size(name: str) -> None:
             assert_known_roles(frame)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_stage_renders_the_pair_picture() -> None:
     record = played("two-masters")[0]
@@ -158,6 +164,7 @@ def test_stage_renders_the_pair_picture() -> None:
     assert "6 of 6 claims held" in text
 
 
+@pytest.mark.slow
 def test_metrics_with_the_same_unit_share_a_scale() -> None:
     def rates(*values: float) -> tuple[Metric, ...]:
         return tuple(Metric(f"load {n}", value, "messages/s") for n, value in enumerate(values))

@@ -44,6 +44,7 @@ def wide_arrow(step: SlideScene, size: Size, label: str) -> tuple[str, str]:
     return names[source], names[target]
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_worker_refuses_the_write_before_the_lanes_appear(size: Size) -> None:
     _, refused, lanes = steps_of(MASTER)
@@ -52,6 +53,7 @@ def test_worker_refuses_the_write_before_the_lanes_appear(size: Size) -> None:
     assert lanes.live.kind == "clients"
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_both_masters_acknowledge_a_write_on_their_side_of_the_wall(size: Size) -> None:
     text = body_text(steps_of(SPLIT)[3], *size)
@@ -62,10 +64,12 @@ def test_both_masters_acknowledge_a_write_on_their_side_of_the_wall(size: Size) 
     assert text.count("follower") == 3
 
 
+@pytest.mark.slow
 def test_heal_marks_the_nodes_that_lost_the_answer() -> None:
     assert text_on_fill(steps_of(SPLIT)[4], (80, 24), "bad")[:-1] == ["B is lost"] * 2
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_recovery_highlights_one_stage_for_each_key_press(size: Size) -> None:
     stages = ["".join(text_on_fill(step, size, "selection")) for step in steps_of(RECOVERY)]
@@ -73,12 +77,14 @@ def test_recovery_highlights_one_stage_for_each_key_press(size: Size) -> None:
     assert stages == ["", "Suspect › Dead", ring, "Keep hints", "Hinted handoff", "Anti-entropy"]
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_amber_means_only_the_hint(size: Size) -> None:
     amber = [text_on_fill(step, size, "warn") for step in steps_of(RECOVERY)]
     assert amber == [[], [], [], ["hint for n2", "hint B"], ["hint B"], []]
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_hint_travels_through_the_node_that_stored_it(size: Size) -> None:
     *_, hinted, delivered, _ = steps_of(RECOVERY)
@@ -89,6 +95,7 @@ def test_hint_travels_through_the_node_that_stored_it(size: Size) -> None:
     assert wide_arrow(delivered, size, "hint B") == (fallback, "n2")
 
 
+@pytest.mark.slow
 def test_unobserved_delivery_is_not_replaced_by_another_hint(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -99,6 +106,7 @@ def test_unobserved_delivery_is_not_replaced_by_another_hint(
     assert (total.links, total.meaning.kind) == ((), "hints delivered")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("notes_page", [None, 0])
 def test_small_slide_gives_the_ring_with_the_dead_node_its_own_step(notes_page: int | None) -> None:
     step = replace(steps_of(RECOVERY)[2], notes_page=notes_page)
@@ -108,22 +116,26 @@ def test_small_slide_gives_the_ring_with_the_dead_node_its_own_step(notes_page: 
     assert text_on_fill(step, (80, 24), "node.bg") == []
 
 
+@pytest.mark.slow
 def test_only_the_rings_own_step_marks_every_slice_of_the_dead_node() -> None:
     marked = [text_on_fill(step, (120, 36), "bad").count("✕n2") for step in steps_of(RECOVERY)]
     assert marked == [0, 0, 5, 0, 0, 0]
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_only_the_ring_steps_draw_the_ring(size: Size) -> None:
     has_ring = ["slice of" in body_text(step, *size) for step in steps_of(RECOVERY)]
     assert has_ring == [True, False, True, False, False, False]
 
 
+@pytest.mark.slow
 def test_sloppy_quorum_ends_on_the_kept_answer() -> None:
     last = steps_of(KEPT)[-1].live
     assert (last.kind, last.subject) == ("story", "outcome")
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_each_node_shows_its_view_in_the_column_of_its_card(size: Size) -> None:
     _, views, cards, *_ = steps_of(SPLIT)
@@ -138,6 +150,7 @@ def test_each_node_shows_its_view_in_the_column_of_its_card(size: Size) -> None:
     assert seen == pytest.approx(drawn, abs=3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ["masterless", "failover", "majority"])
 async def test_forwarded_write_is_not_taken_for_the_next_write(architecture: str) -> None:
     nodes = ["n3", "n1", "n4", "n2", "n5"]
@@ -155,6 +168,7 @@ async def test_forwarded_write_is_not_taken_for_the_next_write(architecture: str
     assert "answer from-n5" in body_text(scenes[-1])
 
 
+@pytest.mark.slow
 def test_check_notices_a_write_without_arrows() -> None:
     step = steps_of(SPLIT)[3]
     assert not describe_missing_picture(step)
@@ -162,6 +176,7 @@ def test_check_notices_a_write_without_arrows() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("title", "labels"),
     [

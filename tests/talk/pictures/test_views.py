@@ -39,6 +39,7 @@ def lane_figures(scene: SlideScene, noun: str) -> dict[str, int]:
     return {node: int(n) for node, n in re.findall(rf"(n\d) .* (\d+) {noun}", body_text(scene))}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(100, 30), (80, 24)])
 @pytest.mark.parametrize(("title", "arrows"), [(WRITE, 6), (PROBE, 5)])
 def test_each_key_press_adds_one_arrow(title: str, arrows: int, size: tuple[int, int]) -> None:
@@ -46,6 +47,7 @@ def test_each_key_press_adds_one_arrow(title: str, arrows: int, size: tuple[int,
     assert counts == list(range(1, arrows + 1))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("title", [WRITE, PROBE, RECOVERY])
 def test_every_arrow_between_nodes_is_a_reported_message(title: str) -> None:
     examples = steps_of(title)[-1].playing.examples.values()
@@ -59,6 +61,7 @@ def test_every_arrow_between_nodes_is_a_reported_message(title: str) -> None:
             assert (row.fact.payload.sender, row.fact.node) == (row.source, row.target)
 
 
+@pytest.mark.slow
 def test_hints_are_delivered_by_the_fallback_that_stored_the_slides_answer() -> None:
     examples = steps_of(RECOVERY)[-1].playing.examples
     stored, delivered = examples["hint"].rows[2], examples["handoff"].rows[0]
@@ -67,6 +70,7 @@ def test_hints_are_delivered_by_the_fallback_that_stored_the_slides_answer() -> 
     assert stored.fact.payload.key == KEY
 
 
+@pytest.mark.slow
 def test_recovery_reveals_one_stage_at_a_time() -> None:
     figure_rows = [
         re.findall(".*Suspect.*", body_text(step, 120))[-1] for step in steps_of(RECOVERY)
@@ -76,6 +80,7 @@ def test_recovery_reveals_one_stage_at_a_time() -> None:
     assert [row for row in figure_rows if "Converged" in row] == figure_rows[-1:]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(100, 30), (80, 24)])
 def test_replayed_delivery_comes_from_the_node_that_showed_the_hint(size: tuple[int, int]) -> None:
     *_, hinted, _, replay = steps_of(CATCH_UP)
@@ -89,11 +94,13 @@ def test_replayed_delivery_comes_from_the_node_that_showed_the_hint(size: tuple[
     assert re.search(r"◀─+ .*\bB ─", text)
 
 
+@pytest.mark.slow
 def test_supervisor_slide_shows_a_single_node() -> None:
     for step in steps_of("Give each room"):
         assert set(re.findall(r"\bn\d\b", body_text(step))) <= {"n2"}
 
 
+@pytest.mark.slow
 def test_bars_of_claims_name_their_total() -> None:
     assert body_text(steps_of("Give each room")[-1]).count("of 12 rooms") == 2
 
@@ -103,6 +110,7 @@ def slices_of(scene: SlideScene) -> list[list[str]]:
     return [[name.rjust(3) for name in names] for names in wheel_labels(scene, 8, (100, 30))]
 
 
+@pytest.mark.slow
 def test_ring_shows_three_owners_of_each_partition_and_the_replicas_that_moved() -> None:
     first, last = steps_of(RING)[:2]
     before, after = slices_of(first), slices_of(last)
@@ -118,6 +126,7 @@ def test_ring_shows_three_owners_of_each_partition_and_the_replicas_that_moved()
         assert f"{moved} of 24 replicas moved" in paint_slide(steps_of(RING)[-1], *size).words
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(100, 30), (80, 24)])
 def test_suspicion_stays_visible_beside_its_refutation(size: tuple[int, int]) -> None:
     text = body_text(steps_of("Suspect a silent node")[-1], *size)
@@ -132,6 +141,7 @@ def large_values(scene: SlideScene) -> dict[str, set[str]]:
     return {node: set(text.split("/")) for node, text in found}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("title", "step", "nodes", "values"),
     [
@@ -155,6 +165,7 @@ def value_colours(scene: SlideScene) -> list[int]:
     return [frame.inks[y][found.start()] for found in re.finditer("████", frame.lines()[y])]
 
 
+@pytest.mark.slow
 def test_conflicting_values_have_one_colour_each_and_the_answer_keeps_its_colour() -> None:
     split = steps_of(MERGE)[-2]
     values = ["".join(each) for each in large_values(split).values()]
@@ -164,6 +175,7 @@ def test_conflicting_values_have_one_colour_each_and_the_answer_keeps_its_colour
     assert value_colours(split) == [other, other, usual, usual, usual]
 
 
+@pytest.mark.slow
 def test_fallback_shows_its_hint_until_the_replica_has_confirmed_the_delivery() -> None:
     texts = [body_text(step) for step in steps_of(RECOVERY)]
     sent, confirmed = (text for text in texts if "a write that n2 missed" in text)
@@ -172,6 +184,7 @@ def test_fallback_shows_its_hint_until_the_replica_has_confirmed_the_delivery() 
     assert "hint for n2" not in confirmed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("title", [WRITE, STANDBY, MERGE, CATCH_UP])
 def test_measurements_say_what_they_count(title: str) -> None:
     texts = [format_measurement(result) for result in steps_of(title)[-1].results]
@@ -179,11 +192,13 @@ def test_measurements_say_what_they_count(title: str) -> None:
     assert [text for text in texts if re.fullmatch(r"[\d.]+( s)?|.* nodes? in .*", text)] == []
 
 
+@pytest.mark.slow
 def test_quorum_write_reaches_one_more_replica_with_each_request() -> None:
     missing = [body_text(step).count("no value") for step in sequence_steps(WRITE)]
     assert missing == [2, 1, 0, 0, 0, 0]
 
 
+@pytest.mark.slow
 def test_ring_with_many_partitions_is_unrolled() -> None:
     scene = replace(cluster_of(6), colour=False)
     text = "\n".join(paint_owners(scene, 96, 22, earlier_ring=table(tuple(names(5)))).lines())
@@ -194,6 +209,7 @@ def test_ring_with_many_partitions_is_unrolled() -> None:
     assert f"{''.join(rows).count('+')} of 192 replicas moved" in text
 
 
+@pytest.mark.slow
 def test_standby_loses_the_answers_of_the_new_masters_side() -> None:
     last = steps_of(STANDBY)[-1]
     lost = lane_figures(last, "lost")
@@ -201,6 +217,7 @@ def test_standby_loses_the_answers_of_the_new_masters_side() -> None:
     assert f"{sum(lost.values())} lost, of" in body_text(last)
 
 
+@pytest.mark.slow
 def test_lanes_name_the_master_whose_answers_were_lost() -> None:
     _, split, *_, last = steps_of(STANDBY)
     assert re.findall(r"(n\d) (?:was )?master", body_text(last)) == ["n1", "n4"]
@@ -208,24 +225,28 @@ def test_lanes_name_the_master_whose_answers_were_lost() -> None:
     assert "was master" not in body_text(steps_of(MAJORITY)[-1])
 
 
+@pytest.mark.slow
 def test_majority_refuses_the_small_side_more_than_the_masterless_design_does() -> None:
     majority = lane_figures(steps_of(MAJORITY)[-1], "refused")
     masterless = lane_figures(steps_of(MASTERLESS)[-1], "refused")
     assert majority["n4"] > 2 * max(majority["n2"], *masterless.values())
 
 
+@pytest.mark.slow
 def test_refused_player_does_not_retry_on_the_other_side() -> None:
     last = steps_of(MAJORITY)[-1]
     load = last.scene.view.load
     assert load.failed + load.maybe == sum(lane_figures(last, "refused").values())
 
 
+@pytest.mark.slow
 def test_lanes_show_no_audit_result_during_a_split() -> None:
     split, *_, healed = steps_of(MAJORITY)
     assert "lost" not in body_text(replace(split, live=healed.live))
     assert "None lost" in body_text(healed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kept", ["n1", "n2", ""])
 def test_broken_link_slide_holds_whichever_link_n3_keeps(
     kept: str, monkeypatch: pytest.MonkeyPatch
@@ -248,12 +269,14 @@ def test_broken_link_slide_holds_whichever_link_n3_keeps(
     assert body_text(answer).count("dropped by Erlang") == (1 if kept else 2)
 
 
+@pytest.mark.slow
 def test_wall_separates_the_duplicate_rooms_until_the_heal() -> None:
     _, split, healed = steps_of("After a netsplit, :global")
     assert re.search(r"4 answers +█ .* 10 answers", body_text(split))
     assert "SPLIT" not in body_text(healed)
 
 
+@pytest.mark.slow
 def test_counted_rooms_show_their_answers() -> None:
     _, before_crash, after_crash = steps_of("A restart loses")
     assert re.search(r"20 answers +20 answers", body_text(before_crash))
@@ -270,6 +293,7 @@ def test_views_stay_inside_any_terminal(title: str) -> None:
             assert [len(row) for row in frame.chars] == [width] * height
 
 
+@pytest.mark.slow
 def test_handoff_is_found_without_the_reports_of_the_restarted_node() -> None:
     """A real node receives its hints before the talk has reconnected to it."""
     step = next(step for step in steps_of(RECOVERY) if "handoff" in step.playing.examples)

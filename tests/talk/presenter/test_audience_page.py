@@ -106,6 +106,7 @@ async def test_page_is_served_with_a_strict_content_security_policy() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_number_of_viewers_is_limited() -> None:
     async with (
         shown() as (page_server, _),
@@ -139,6 +140,7 @@ async def test_port_in_use_raises_a_serve_error() -> None:
             await second.start()
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_announcement_and_bind_error_have_this_wording() -> None:
     async with shown() as (page_server, _):

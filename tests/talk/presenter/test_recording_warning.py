@@ -127,6 +127,7 @@ async def test_missing_elixir_is_reported_and_never_started(
         start.assert_not_awaited()
 
 
+@pytest.mark.slow
 async def test_recording_of_the_python_cluster_is_reported(tmp_path: Path) -> None:
     path, backend = tmp_path / "small.rec", SimulatedBackend(1)
     with RehearsalRecorder(path, small(), backend.now) as rehearsal:
@@ -155,6 +156,7 @@ async def test_r_only_restarts_a_slide_without_a_python_cluster(start: AsyncMock
         await run_until(talk, lambda: start.await_count > 1)
 
 
+@pytest.mark.slow
 async def test_r_is_not_offered_for_a_slide_that_the_recording_lacks(tmp_path: Path) -> None:
     path, backend = tmp_path / "small.rec", SimulatedBackend(1)
     with RehearsalRecorder(path, small(), backend.now) as rehearsal:
@@ -168,6 +170,8 @@ async def test_r_is_not_offered_for_a_slide_that_the_recording_lacks(tmp_path: P
         assert not talk.moment().fallbacks[0].available
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 @pytest.mark.parametrize(("step", "printed"), [("compile", "no-licence"), ("run", "status 3")])
 async def test_reason_has_the_output_or_the_exit_status_of_elixir(

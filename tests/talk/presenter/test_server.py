@@ -58,6 +58,7 @@ async def pressed(hand: Hand, many: int) -> None:
             await asyncio.sleep(0.01)
 
 
+@pytest.mark.slow
 async def test_client_with_the_token_can_view_and_control_the_talk() -> None:
     async with served() as (notes, hand), ClientSession() as session:
         async with session.get(notes.address) as answer:
@@ -80,6 +81,7 @@ async def test_client_with_the_token_can_view_and_control_the_talk() -> None:
         assert hand.pressed == [("next", 0), ("go", 4), ("black", 0)]
 
 
+@pytest.mark.slow
 async def test_idle_connections_are_evicted_for_the_presenter() -> None:
     async with served() as (notes, _), ClientSession() as session:
         async with session.ws_connect(socket_of(notes)) as line:
@@ -186,6 +188,7 @@ async def test_view_limit_is_enforced_and_slots_are_released() -> None:
             await line.close()
 
 
+@pytest.mark.slow
 async def test_view_that_never_reads_blocks_no_other() -> None:
     async with served() as (notes, hand), ClientSession() as session:
         deaf = socket.create_connection(("127.0.0.1", port_of(notes)))
@@ -226,6 +229,7 @@ async def test_port_in_use_raises_a_notes_error() -> None:
             await PresenterViewServer(hand.performance, hand).start("127.0.0.1", 70_000)
 
 
+@pytest.mark.slow
 async def test_stage_executes_the_commands_of_a_view() -> None:
     performance = RunningTalk(small(), SimulatedBackend(7))
     app = StageApp(performance, StageOptions(), {"TERM": "xterm-256color"})

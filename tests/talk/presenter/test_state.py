@@ -28,6 +28,7 @@ REHEARSED = TalkTimings(
 )
 
 
+@pytest.mark.slow
 async def test_state_has_the_notes_the_content_and_the_next_slide() -> None:
     async with presented() as talk:
         await talk.press("next")
@@ -55,6 +56,7 @@ def test_next_slide_preview_has_only_the_first_line_of_code() -> None:
     assert slide_text_lines(slide, full_code=False) == ["Words.", "def of(room) do …"]
 
 
+@pytest.mark.slow
 async def test_space_hint_predicts_the_next_action() -> None:
     async with presented() as talk:
         assert talk.moment().space.endswith(DIES)
@@ -76,6 +78,7 @@ async def test_space_hint_predicts_the_next_action() -> None:
         assert talk.moment().next_slide is None
 
 
+@pytest.mark.slow
 async def test_cue_steps_report_their_start_duration_and_limit() -> None:
     async with presented() as talk:
         await talk.press("next")
@@ -99,6 +102,7 @@ async def test_cue_steps_report_their_start_duration_and_limit() -> None:
         assert cues[2].state == "now"
 
 
+@pytest.mark.slow
 async def test_early_presses_leave_a_wait_running() -> None:
     other = "```cue\non key\nwait deaths >= 99 within 60s\n```\n"
     async with presented(deck=small(other)) as talk:
@@ -121,6 +125,7 @@ async def test_restarted_slide_resets_its_steps() -> None:
         assert all(line.at_s < 0 for line in cues)
 
 
+@pytest.mark.slow
 async def test_claims_come_with_what_was_measured_and_what_rehearsals_took() -> None:
     async with presented(REHEARSED) as talk:
         await talk.press("next")
@@ -138,6 +143,7 @@ async def test_claims_come_with_what_was_measured_and_what_rehearsals_took() -> 
         assert re.match(r"2 \w+ 2 ", talk.moment().claims[0].found)
 
 
+@pytest.mark.slow
 async def test_the_timer_begins_with_the_second_slide() -> None:
     async with presented() as talk:
         talk.wait(60)
@@ -152,6 +158,7 @@ async def test_the_timer_begins_with_the_second_slide() -> None:
         assert talk.moment().spent_s[:2] == (0, clocks.slide_s)
 
 
+@pytest.mark.slow
 async def test_pace_compares_elapsed_time_with_the_slide_plans() -> None:
     async with presented() as talk:
         await talk.press("next")
@@ -166,6 +173,7 @@ async def test_pace_compares_elapsed_time_with_the_slide_plans() -> None:
         assert talk.moment().clocks.baseline == "plan"
 
 
+@pytest.mark.slow
 async def test_skipped_slides_do_not_count_as_time_ahead() -> None:
     async with presented() as talk:
         await talk.press("go", 3)
@@ -182,6 +190,7 @@ async def test_skipped_slides_do_not_count_as_time_ahead() -> None:
         assert 0 <= talk.moment().clocks.plan_share <= talk.moment().clocks.time_share
 
 
+@pytest.mark.slow
 async def test_pace_uses_rehearsal_medians_if_available() -> None:
     async with presented(REHEARSED) as talk:
         await talk.press("next")
@@ -193,6 +202,7 @@ async def test_pace_uses_rehearsal_medians_if_available() -> None:
         assert talk.moment().clocks.baseline == "plan", "the last slide was never rehearsed"
 
 
+@pytest.mark.slow
 async def test_recovery_options_reflect_what_is_available() -> None:
     async with presented() as talk:
         ways = {way.key: way for way in talk.moment().fallbacks}
@@ -213,6 +223,7 @@ async def test_recovery_options_reflect_what_is_available() -> None:
         assert {way.key: way.text for way in talk.moment().fallbacks}["S"] != ways["S"].text
 
 
+@pytest.mark.slow
 async def test_state_round_trips_through_json() -> None:
     async with presented(REHEARSED) as talk:
         for _ in range(3):
@@ -249,6 +260,7 @@ def test_invalid_key_message_is_rejected(text: str) -> None:
         decode_key_press(text)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_presenter_hints_have_this_wording() -> None:
     async with presented() as talk:

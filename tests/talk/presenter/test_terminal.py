@@ -41,6 +41,7 @@ async def at_work(talk: PresentedTalk) -> None:
     await talk.pass_time(SECOND // 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.wording
 async def test_running_cue_matches_the_golden_frame(width: int, height: int) -> None:
@@ -60,6 +61,7 @@ async def test_text_slide_matches_the_golden_frame(width: int, height: int) -> N
         assert_golden(f"notes-words-{width}x{height}", frame)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_view_renders_at_any_size_with_the_key_hint() -> None:
     async with presented(REHEARSED) as talk:
@@ -77,6 +79,7 @@ async def test_view_renders_at_any_size_with_the_key_hint() -> None:
                     assert "no effect during" in "\n".join(frame.lines()), (width, height)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_overflowing_notes_are_marked_and_can_be_scrolled() -> None:
     async with presented() as talk:
@@ -91,6 +94,7 @@ async def test_overflowing_notes_are_marked_and_can_be_scrolled() -> None:
         assert any("paragraph 39" in line for line in scrolled)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("width", "height", "rows"), [(80, 24, 9), (120, 36, 22)])
 async def test_long_notes_fill_most_of_the_view(width: int, height: int, rows: int) -> None:
     async with presented() as talk:
@@ -100,6 +104,7 @@ async def test_long_notes_fill_most_of_the_view(width: int, height: int, rows: i
         assert sum("word word" in line for line in lines) >= rows
 
 
+@pytest.mark.slow
 async def test_ascii_pictures_are_ascii() -> None:
     async with presented() as talk:
         await at_work(talk)
@@ -183,6 +188,7 @@ async def test_terminal_view_exits_with_an_error_for_a_wrong_token() -> None:
         assert app.exit_reason == TOKEN_REJECTED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), SIZES)
 async def test_long_notes_leave_claims_and_cues_visible(width: int, height: int) -> None:
     async with presented() as talk:

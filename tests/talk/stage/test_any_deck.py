@@ -4,6 +4,7 @@ exception, hangs or injects a fault without a key press.
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -26,6 +27,8 @@ from talk.deck.model import (
     Wait,
 )
 from tests.talk.stage.decks import Board, so
+
+pytestmark = pytest.mark.slow
 
 NAMES = ("a", "b", "c")
 TIMES = st.integers(0, 10_000).map(lambda ms: ms * MS)

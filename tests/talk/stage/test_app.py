@@ -52,6 +52,7 @@ async def test_slow_cluster_start_shows_a_notice() -> None:
     assert not app.slide_scene().slow_start
 
 
+@pytest.mark.slow
 async def test_key_hint_shows_until_the_talk_advances() -> None:
     talk = RunningTalk(read(GOOD), SimulatedBackend(1))
     app = StageApp(talk, StageOptions(key_hint=TITLE_KEY_HINT), {})
@@ -63,6 +64,7 @@ async def test_key_hint_shows_until_the_talk_advances() -> None:
     await talk.stop()
 
 
+@pytest.mark.slow
 async def test_traced_write_plays_while_the_recording_is_paused() -> None:
     deck = open_deck(str(BUNDLED_DECK), measures=MEASURES, experiment_names=frozenset(PAIRS))
     slides = list(deck.slides)

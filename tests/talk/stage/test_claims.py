@@ -70,6 +70,7 @@ def results_per_tick(
     return judged
 
 
+@pytest.mark.slow
 @given(TICKS, st.integers(0, 6), st.sampled_from(("always", "within")))
 def test_broken_claim_and_held_within_claim_are_final(
     ticks: list[tuple[int, int, float]], bound: int, when: ClaimTimingRule
@@ -85,6 +86,7 @@ def test_broken_claim_and_held_within_claim_are_final(
         assert set(states[states.index("held") :]) == {"held"}
 
 
+@pytest.mark.slow
 @given(TICKS, st.integers(0, 6))
 def test_always_needs_every_moment_and_within_needs_any(
     ticks: list[tuple[int, int, float]], bound: int
@@ -107,6 +109,7 @@ def test_always_needs_every_moment_and_within_needs_any(
         assert within[-1].state == ("held" if total >= max(1, bound) else "pending")
 
 
+@pytest.mark.slow
 @given(TICKS)
 def test_slow_machine_only_extends_a_deadline(
     ticks: list[tuple[int, int, float]],

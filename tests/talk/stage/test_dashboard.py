@@ -56,6 +56,7 @@ Why?
 open_stage = partial(open_deck, DECK)
 
 
+@pytest.mark.slow
 async def test_clicker_walks_through_the_stages_before_it_returns_to_the_slide() -> None:
     async with open_stage() as stage:
         await stage.press("D")
@@ -67,6 +68,7 @@ async def test_clicker_walks_through_the_stages_before_it_returns_to_the_slide()
         assert stage.app.dashboard is None
 
 
+@pytest.mark.slow
 async def test_looking_and_rejected_faults_change_nothing() -> None:
     async with open_stage() as stage:
         await stage.press("D", *"234568901", " ", "L", "K", *"other", "enter")
@@ -78,6 +80,7 @@ async def test_looking_and_rejected_faults_change_nothing() -> None:
         assert [result.state for result in stage.talk.claim_results] == ["held", "held"]
 
 
+@pytest.mark.slow
 async def test_dashboard_can_rewind_to_before_it_was_opened() -> None:
     async with open_stage() as stage:
         before_kill = stage.talk.backend.now - 50 * MS
@@ -90,6 +93,7 @@ async def test_dashboard_can_rewind_to_before_it_was_opened() -> None:
         assert dashboard.displayed_scene().view.nodes["n3"].process == "running"
 
 
+@pytest.mark.slow
 async def test_prompts_sheets_and_scrolling_get_the_return_keys_first() -> None:
     async with open_stage() as stage:
         for key in ("D", "q", "pageup", "pagedown"):
@@ -104,6 +108,7 @@ async def test_prompts_sheets_and_scrolling_get_the_return_keys_first() -> None:
         assert (stage.app.dashboard, stage.talk.director.key_presses) == (None, 0)
 
 
+@pytest.mark.slow
 async def test_one_d_returns_from_a_selected_link_or_a_sheet() -> None:
     async with open_stage() as stage:
         for key in ("tab", "?", "e", "o"):
@@ -132,6 +137,7 @@ async def test_declining_to_quit_does_not_advance_the_slide() -> None:
         assert stage.app.slide_scene().notice != QUIT_QUESTION
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["kill n1", "put answer C"])
 async def test_change_stops_an_unfinished_slide_and_space_restarts_it(command: str) -> None:
     async with open_stage() as stage:
@@ -149,6 +155,7 @@ async def test_change_stops_an_unfinished_slide_and_space_restarts_it(command: s
         assert (stage.talk.director.place, stage.running) == (0, {"n1", "n2", "n3"})
 
 
+@pytest.mark.slow
 async def test_slide_after_a_changed_one_gets_a_new_cluster(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -167,6 +174,7 @@ async def test_slide_after_a_changed_one_gets_a_new_cluster(
         assert not stage.app.slide_scene().notice
 
 
+@pytest.mark.slow
 async def test_rehearsal_is_read_only() -> None:
     async with open_stage(is_rehearsal=True) as stage:
         await stage.press("D")
@@ -175,6 +183,7 @@ async def test_rehearsal_is_read_only() -> None:
         assert (len(stage.running), stage.talk.director.is_off_script) == (3, False)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_slide_without_a_running_cluster_says_where_the_dashboard_works() -> None:
     async with open_stage(start=2) as stage:
@@ -187,6 +196,7 @@ async def test_slide_without_a_running_cluster_says_where_the_dashboard_works() 
         assert "D q to slide 2" in stage.terminal_text
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_talk_key_names_the_way_back_instead_of_a_second_talk() -> None:
     async with open_stage(start=3) as stage:
@@ -194,6 +204,7 @@ async def test_talk_key_names_the_way_back_instead_of_a_second_talk() -> None:
         assert "Press D to return to slide 4" in stage.terminal_text
 
 
+@pytest.mark.slow
 async def test_playground_leads_to_a_question_and_then_restarts_with_the_demo_key() -> None:
     async with open_stage(start=3) as stage:
         await stage.press("D", "k", "k")
@@ -205,6 +216,7 @@ async def test_playground_leads_to_a_question_and_then_restarts_with_the_demo_ke
         assert stage.app.dashboard.displayed_scene().view.followed.was_stored
 
 
+@pytest.mark.slow
 async def test_audience_sees_the_dashboard_but_no_typed_text_or_notes() -> None:
     async with open_stage() as stage:
         await stage.press("e")

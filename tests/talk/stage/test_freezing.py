@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.config import SECOND
 from talk.check import check_deck
 from talk.deck.model import Act
@@ -36,6 +38,7 @@ class LateBackend(SimulatedBackend):
         return result
 
 
+@pytest.mark.slow
 async def test_freeze_shows_a_state_that_ended_within_the_same_batch_of_facts() -> None:
     report = await check_deck(read(SUSPICION), LateBackend(1), lambda _slide: None)
     assert [claim.state for claim in report.claims] == ["held"] * 3

@@ -180,6 +180,7 @@ BY_HAND = {"terms-refused", "answers-in", "kill-signals", "merge-calls", "acked-
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "story", "moment", "relation", "bound"),
     [pytest.param(*row, id=f"{row[0]} {row[2]}") for row in ROWS],

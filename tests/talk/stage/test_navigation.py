@@ -22,6 +22,8 @@ from talk.stage.performance import RunningTalk
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import read
 
+pytestmark = pytest.mark.slow
+
 DEMO = """
 ===
 ```live

@@ -29,6 +29,7 @@ async def test_sleeping_worker_is_not_killed() -> None:
     assert await process.wait() == 0
 
 
+@pytest.mark.slow
 async def test_preloaded_pair_is_returned_once_and_then_run_again() -> None:
     record = run_experiment("three-ways", 1)
     players = ExperimentWorkers(1)

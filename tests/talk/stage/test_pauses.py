@@ -95,11 +95,13 @@ async def _talk() -> AsyncIterator[RunningTalk]:
     await talk.stop()
 
 
+@pytest.mark.slow
 async def test_stale_reports_after_a_suspension_fail_no_claim(talk: RunningTalk) -> None:
     await suspend(talk, 10 * SECOND)
     assert await run_for(talk, SECOND) == ["held", "pending"]
 
 
+@pytest.mark.slow
 async def test_suspension_postpones_deadlines_but_a_false_claim_still_fails(
     talk: RunningTalk,
 ) -> None:

@@ -61,6 +61,7 @@ async def turns(performance: RunningTalk, count: int = 5) -> None:
         performance.tick()
 
 
+@pytest.mark.slow
 async def test_rapid_slide_changes_prepare_one_cluster_at_a_time() -> None:
     backend = Gated()
     hurried = RunningTalk(
@@ -82,6 +83,7 @@ async def test_rapid_slide_changes_prepare_one_cluster_at_a_time() -> None:
     await hurried.stop()
 
 
+@pytest.mark.slow
 async def test_cluster_is_not_replaced_during_an_action() -> None:
     backend = Gated()
     performance = RunningTalk(
@@ -108,6 +110,7 @@ async def test_cluster_is_not_replaced_during_an_action() -> None:
     await performance.stop()
 
 
+@pytest.mark.slow
 async def test_long_action_is_cancelled_when_its_slide_is_left() -> None:
     backend = Gated()
     performance = RunningTalk(
@@ -178,6 +181,7 @@ async def test_backend_error_is_reported_and_the_talk_continues(error: Exception
     await performance.stop()
 
 
+@pytest.mark.slow
 async def test_progress_count_updates_one_line() -> None:
     class Counting(SimulatedBackend):
         async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
@@ -194,6 +198,7 @@ async def test_progress_count_updates_one_line() -> None:
     await performance.stop()
 
 
+@pytest.mark.slow
 async def test_a_new_cluster_begins_with_an_empty_view() -> None:
     performance = RunningTalk(
         deck(slide(1, need=THREE), slide(2, need=ClusterSpec(nodes=2))), SimulatedBackend(1)
@@ -242,6 +247,7 @@ async def test_transient_state_during_an_action_is_observed() -> None:
     await performance.stop()
 
 
+@pytest.mark.slow
 async def test_claim_counts_the_effects_of_an_unfinished_action() -> None:
     class Slow(SimulatedBackend):
         async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:

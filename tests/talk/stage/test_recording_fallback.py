@@ -66,6 +66,7 @@ async def play(performance: RunningTalk, us: int) -> None:
         performance.tick()
 
 
+@pytest.mark.slow
 async def test_recording_resumes_at_the_current_position(path: Path) -> None:
     performance = await on(path, SimulatedBackend(7))
     step = performance.director.step
@@ -111,6 +112,7 @@ async def test_late_wait_without_a_fallback_switches_only_on_request(path: Path)
     await performance.stop()
 
 
+@pytest.mark.slow
 async def test_wait_with_a_fallback_switches_to_the_recording(path: Path) -> None:
     text = GOOD.replace("n3 >= 1 within 5s", "n3 >= 1 within 5s else fallback")
     performance = RunningTalk(read(text), Lame(1))
@@ -131,6 +133,7 @@ async def test_wait_with_a_fallback_switches_to_the_recording(path: Path) -> Non
     await performance.stop()
 
 
+@pytest.mark.slow
 async def test_switching_back_to_the_cluster_restarts_the_slide(path: Path) -> None:
     performance = await on(path, SimulatedBackend(3))
     performance.try_toggle_replay()
@@ -144,6 +147,7 @@ async def test_switching_back_to_the_cluster_restarts_the_slide(path: Path) -> N
     await performance.stop()
 
 
+@pytest.mark.slow
 async def test_failed_cluster_start_falls_back_to_the_recording(path: Path) -> None:
     class Broken(SimulatedBackend):
         async def prepare(self, *_: object, **__: object) -> bool:  # type: ignore[override]
@@ -159,6 +163,7 @@ async def test_failed_cluster_start_falls_back_to_the_recording(path: Path) -> N
     await performance.stop()
 
 
+@pytest.mark.slow
 async def test_unavailable_switch_shows_a_notice(path: Path) -> None:
     performance = RunningTalk(DECK, SimulatedBackend(1))
     assert not performance.try_toggle_replay()
@@ -170,6 +175,7 @@ async def test_unavailable_switch_shows_a_notice(path: Path) -> None:
     await alone.stop()
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_messages_about_the_recording_have_this_wording(path: Path) -> None:
     assert NO_RECORDING.startswith("there is no recording of this talk")

@@ -71,6 +71,7 @@ async def press(app: StageApp, key: str) -> None:
     app.tick()
 
 
+@pytest.mark.slow
 async def test_space_stops_at_the_result_and_a_late_press_keeps_it() -> None:
     async with on_stage(deck_with('sleep 5s\nsay "result"\nhold\nsay "next"\nsleep 5s')) as app:
         talk, director = app.performance, app.performance.director
@@ -84,6 +85,7 @@ async def test_space_stops_at_the_result_and_a_late_press_keeps_it() -> None:
         assert talk.backend.now - director.entered == pytest.approx(5 * SECOND, rel=0.01)
 
 
+@pytest.mark.slow
 async def test_press_just_after_a_step_has_ended_by_itself_keeps_the_result() -> None:
     async with on_stage(deck_with("sleep 1s")) as app:
         await asyncio.sleep(1)
@@ -120,6 +122,7 @@ async def test_seeking_in_the_recording_changes_no_claim_or_measured_time(number
         assert result.measured.value == expected.measured.value
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", ["tab", "f5", "escape", "presenter view"])
 async def test_stuck_slide_ignores_space_and_can_be_skipped(key: str) -> None:
     async with on_stage(deck_with(STUCK)) as app:

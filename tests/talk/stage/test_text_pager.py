@@ -14,6 +14,8 @@ from talk.stage.performance import RunningTalk
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.deck.writing import fenced, read
 
+pytestmark = pytest.mark.slow
+
 WORDS = [f"word{number}" for number in range(25)]
 PARAGRAPHS = "\n\n".join(WORDS) + "\n"
 ITEMS = "".join(f"- {word}\n" for word in WORDS)

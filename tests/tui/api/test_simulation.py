@@ -22,6 +22,7 @@ def client() -> masterless.Client:
     return Simulation(3).client()
 
 
+@pytest.mark.slow
 def test_second_put_replaces_the_first(client: masterless.Client) -> None:
     client.put("a/b ü", b"1")
     assert client.put("a/b ü", b"").siblings == 1
@@ -76,6 +77,7 @@ def test_response_has_the_content_type_of_the_value(client: masterless.Client) -
     assert client.increment("views").response.header("Content-Type") == "application/json"
 
 
+@pytest.mark.slow
 def test_threads_lose_no_acknowledged_increment() -> None:
     client = Simulation(3).client()
     start = threading.Barrier(3)
@@ -95,6 +97,7 @@ def test_threads_lose_no_acknowledged_increment() -> None:
     assert client.get("k").json() == 300
 
 
+@pytest.mark.slow
 def test_ctrl_c_in_room_code_reaches_the_caller() -> None:
     class Echo(masterless.JsonRoom):
         name = "echo"
@@ -111,6 +114,7 @@ def test_ctrl_c_in_room_code_reaches_the_caller() -> None:
     assert client.call_room("a", 1).value == 1
 
 
+@pytest.mark.slow
 def test_same_seed_gives_the_same_run() -> None:
     def digest(seed: int) -> str:
         simulation = Simulation(3, seed=seed)
@@ -122,6 +126,7 @@ def test_same_seed_gives_the_same_run() -> None:
     assert digest(1) == digest(1) != digest(2)
 
 
+@pytest.mark.slow
 def test_status_reports_a_dead_node_until_it_restarts() -> None:
     simulation = Simulation(4)
     assert simulation.status().healthy
@@ -152,6 +157,7 @@ def test_two_nodes_become_ready_and_survive_a_pause(architecture: ArchitectureNa
     assert simulation.client().get("k").value == b"v"
 
 
+@pytest.mark.slow
 def test_recording_has_facts_and_a_status(tmp_path: Path) -> None:
     with masterless.Recording(str(ROOT / "tests/tui/recording/killed-n3.rec")) as recording:
         assert isinstance(next(recording.facts()), masterless.Fact)

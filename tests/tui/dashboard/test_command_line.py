@@ -23,6 +23,7 @@ from tui.recording.playback import EARLIEST_MOMENT
 from tui.scene import format_clock
 
 
+@pytest.mark.slow
 async def test_command_is_typed_completed_and_executed() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
@@ -36,6 +37,7 @@ async def test_command_is_typed_completed_and_executed() -> None:
         assert app.state.selection.selected == "n2"
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_letters_in_a_command_do_not_trigger_shortcuts() -> None:
     hands = FakeHands()
@@ -134,6 +136,7 @@ async def test_theme_mono_command_removes_colour() -> None:
         await see(pilot, lambda: app.state.appearance.colour_depth == "truecolor")
 
 
+@pytest.mark.slow
 async def test_key_immediately_after_a_command_is_a_shortcut() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:

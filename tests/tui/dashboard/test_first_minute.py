@@ -85,6 +85,7 @@ async def test_early_kill_waits_until_the_cluster_has_formed(
         assert {cluster.run(0.5) for _ in range(6)} == {"DEGRADED"}
 
 
+@pytest.mark.slow
 def test_wait_ends_after_a_fault_or_after_a_time_limit() -> None:
     cluster = NewCluster()
     cluster.run(0.2)
@@ -130,6 +131,7 @@ def test_only_new_links_have_the_interactive_profile() -> None:
     assert InteractiveSim(parse_link("#seed=7").setup).world.config.membership == DEMO.membership
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "profile"),
     [
@@ -158,6 +160,7 @@ def test_default_profile_of_each_command(
     assert start.call_args.args[0].profile == profile
 
 
+@pytest.mark.slow
 def test_the_first_step_down_selects_a_replica_of_the_followed_key() -> None:
     cluster = NewCluster()
     cluster.run(2)

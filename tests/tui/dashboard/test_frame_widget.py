@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from random import Random
 
+import pytest
 from rich.cells import cell_len
 from rich.console import Console
 from textual.app import App, ComposeResult
@@ -49,6 +50,7 @@ class Terminal:
                 code = style
 
 
+@pytest.mark.slow
 async def test_incremental_updates_equal_a_full_repaint() -> None:
     random = Random(4)
     width, height = SIZE

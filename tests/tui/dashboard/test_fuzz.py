@@ -111,6 +111,7 @@ async def over_a_world(number: int, times: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_replay_survives_hundreds_of_random_inputs(
     incident: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -119,6 +120,7 @@ async def test_replay_survives_hundreds_of_random_inputs(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_simulation_survives_hundreds_of_random_inputs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -18,6 +18,7 @@ class CyclicObject:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_cycles_are_collected_although_gc_thresholds_are_never_reached() -> None:
     before = gc.get_threshold()
     gc.set_threshold(10_000_000, 1_000, 1_000)

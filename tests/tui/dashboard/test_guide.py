@@ -75,6 +75,7 @@ async def test_experiments_are_counted_only_after_the_cluster_has_formed() -> No
     assert run.narration.heading == ("Guided demo: 6 experiments",)
 
 
+@pytest.mark.long
 async def test_k_skips_the_introduction_and_still_explains_each_term() -> None:
     run, strips = ReaderRun(), []
     run.on_frame = lambda: strips.append(run.strip)
@@ -189,6 +190,7 @@ async def test_alarm_that_the_experiment_does_not_explain_has_the_whole_verdict(
     assert not run.narration.focus
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", SIZES)
 async def test_failed_requests_stay_counted_at_the_result(size) -> None:
     run = ReaderRun(size, operations_per_s=0)
@@ -240,6 +242,7 @@ async def test_lesson_is_absent_if_another_mechanism_produced_the_result() -> No
     assert [move.outcomes[0].term for _, move in run.progress.lessons] == ["Read repair"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", SIZES)
 async def test_summary_has_only_the_experiments_that_reached_their_result(size) -> None:
     run = await after_kill(size)

@@ -21,6 +21,7 @@ print(resident_pages() / before)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="needs glibc")
 def test_free_pages_between_live_buffers_are_released():
     ratio = subprocess.check_output([sys.executable, "-c", FRAGMENT_AND_RELEASE], text=True)

@@ -66,6 +66,7 @@ def stored_in(session: WatchSession) -> list[bytes]:
     return sorted(keys)
 
 
+@pytest.mark.slow
 async def test_simulation_lists_its_keys_and_enter_opens_the_selected_key() -> None:
     async with simulated_user() as user:
         await go_live(user.app, user.pilot)
@@ -83,6 +84,7 @@ async def test_simulation_lists_its_keys_and_enter_opens_the_selected_key() -> N
         assert not inspector.is_prompt_open
 
 
+@pytest.mark.slow
 def test_scan_in_slices_does_not_change_the_simulation() -> None:
     digests: list[str] = []
     for lists in (False, True):
@@ -105,6 +107,7 @@ def test_scan_in_slices_does_not_change_the_simulation() -> None:
     assert digests[0] == digests[1]
 
 
+@pytest.mark.slow
 async def test_scan_runs_only_on_request_shows_progress_and_can_be_cancelled() -> None:
     scans = ScriptedScans()
     app = dashboard(options=scans.options)
@@ -119,6 +122,7 @@ async def test_scan_runs_only_on_request_shows_progress_and_can_be_cancelled() -
         assert (len(scans.results), app.keys.inspector.seen.stored) == (1, None)
 
 
+@pytest.mark.slow
 async def test_incomplete_list_gives_its_reason_and_keys_stay_text() -> None:
     scans = ScriptedScans()
     app = dashboard(options=scans.options)
@@ -137,6 +141,7 @@ async def test_incomplete_list_gives_its_reason_and_keys_stay_text() -> None:
         await see_text(pilot, "◆ key/099")
 
 
+@pytest.mark.slow
 async def test_rejected_scan_leaves_the_prompt_as_it_is_without_a_list() -> None:
     scans = ScriptedScans()
     app = dashboard(options=scans.options)
@@ -163,6 +168,7 @@ def test_recording_and_the_past_cannot_be_listed() -> None:
         assert inspector.can_list == (scene is live)
 
 
+@pytest.mark.slow
 async def test_low_terminal_shows_the_keys_of_an_incomplete_list() -> None:
     scans = ScriptedScans()
     app = dashboard(options=scans.options)

@@ -72,6 +72,7 @@ async def test_prompt_writes_through_the_selected_node_and_follows_the_key() -> 
         ]
 
 
+@pytest.mark.slow
 async def test_nothing_is_written_while_the_display_shows_the_past() -> None:
     store = RecordingStore()
     app = writable(store)
@@ -104,6 +105,7 @@ async def test_invalid_input_sends_nothing() -> None:
     assert store.requests == []
 
 
+@pytest.mark.slow
 async def test_read_only_dashboard_refuses_to_write_and_only_looks_a_key_up() -> None:
     app = writable(None)
     async with app.run_test(size=(120, 36)) as pilot:

@@ -98,6 +98,7 @@ async def test_a_click_cancels_every_prompt() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_a_double_click_does_not_press_the_menu_that_it_opens() -> None:
     app, hands = writable_dashboard()
     async with app.run_test(size=(40, 12)) as pilot:
@@ -122,6 +123,7 @@ def scenes() -> tuple[Scene, Scene]:
     return empty, replace(empty, stepping=StepModeView(play(simulation, "deliver")))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(40, 12), (44, 28), (80, 24), (120, 36)])
 def test_step_mode_opens_with_the_nodes_and_a_write(
     scenes: tuple[Scene, Scene], size: tuple[int, int]

@@ -36,6 +36,7 @@ def is_seen_as(view: ClusterView, state: MemberState) -> bool:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_end_of_a_stage_is_painted_promptly(steps: list[Step]) -> None:
     ending = [step for step in steps if finished_stages(step[0]) != finished_stages(step[1])]
     assert len(ending) >= 4

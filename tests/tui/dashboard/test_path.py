@@ -119,6 +119,7 @@ async def read_result(run: ReaderRun, result: str, seconds: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(3600)  # The slowest reader needs two simulated hours.
 @pytest.mark.parametrize(
     ("seconds", "size"),
@@ -151,6 +152,7 @@ async def test_reader_with_a_clicker_sees_every_result(seconds, size) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_low_window_shows_every_result_without_the_guide() -> None:
     run = ReaderRun((170, 16), seed=2, rooms=4)
     witness = Witness(run)
@@ -172,6 +174,7 @@ def panel_rows(lines: list[str]) -> tuple[int, ...]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("may_hold", [True, False])
 async def test_named_keys_lead_through_every_experiment(may_hold) -> None:
     run, pictures, timers = ReaderRun(may_hold=may_hold), set(), set()
@@ -200,6 +203,7 @@ async def test_usual_shortcut_performs_its_step(name, step, key, result) -> None
     assert run.narration.experiment == name
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keys", ["ks", "kkss"])
 async def test_start_first_makes_the_missed_write(keys) -> None:
     run = ReaderRun()
@@ -213,6 +217,7 @@ async def test_start_first_makes_the_missed_write(keys) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_kill_and_start_show_a_hint_later_on_the_path_too() -> None:
     run = ReaderRun()
     await run.obey(until="split the network")
@@ -224,6 +229,7 @@ async def test_kill_and_start_show_a_hint_later_on_the_path_too() -> None:
     assert "hint" in run.frame.pictures
 
 
+@pytest.mark.slow
 async def test_kill_precedes_the_next_fault_and_keeps_its_hold() -> None:
     run = ReaderRun()
     run.press("k")
@@ -242,6 +248,7 @@ def test_restart_of_a_paused_node_leaves_no_fault_that_prevents_a_wipe() -> None
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_path_leaves_a_key_that_another_client_has_written() -> None:
     run = ReaderRun()
     await run.obey(until="will miss")
@@ -254,6 +261,7 @@ async def test_path_leaves_a_key_that_another_client_has_written() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["hint", "lost hint"])
 async def test_menu_ends_the_running_experiment_and_offers_the_chosen_one(name) -> None:
     run = ReaderRun()
@@ -267,6 +275,7 @@ async def test_menu_ends_the_running_experiment_and_offers_the_chosen_one(name) 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("architecture", "step"),
     [
@@ -287,6 +296,7 @@ async def test_missed_write_is_still_drawn_after_a_late_walk(architecture, step)
     assert "latest write" in run.text, run.text
 
 
+@pytest.mark.slow
 async def test_kill_acts_on_the_node_that_the_user_has_just_selected() -> None:
     run = ReaderRun()
     await run.wait_for("kill n1")
@@ -296,6 +306,7 @@ async def test_kill_acts_on_the_node_that_the_user_has_just_selected() -> None:
     assert [name for name, host in run.world.hosts.items() if host.node is None] == ["n2"]
 
 
+@pytest.mark.slow
 async def test_frozen_display_leads_back_to_the_live_demo() -> None:
     run = ReaderRun()
     run.dashboard.feed.playback.apply_command("freeze", run.now)
@@ -310,6 +321,7 @@ def test_drained_nodes_cannot_keep_a_hint() -> None:
     assert "hint" not in experiment_names(run)
 
 
+@pytest.mark.slow
 async def test_repeated_c_adds_no_second_fault() -> None:
     run = ReaderRun()
     run.choose("join")
@@ -321,6 +333,7 @@ async def test_repeated_c_adds_no_second_fault() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     "faults",
     [
@@ -386,6 +399,7 @@ async def test_early_join_does_not_renumber_the_experiments() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("options", "names"),
     [
@@ -409,6 +423,7 @@ async def test_path_has_only_what_the_cluster_can_show(options, names) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(1, 11))
 async def test_loss_of_a_hint_fails_no_request_of_the_other_clients(seed) -> None:
     run, strips = ReaderRun(seed=seed, operations_per_s=100), []
@@ -423,6 +438,7 @@ async def test_loss_of_a_hint_fails_no_request_of_the_other_clients(seed) -> Non
     assert not any("failed" in strip for strip in strips)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "change",
     [

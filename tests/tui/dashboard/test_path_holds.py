@@ -61,6 +61,7 @@ async def test_removal_that_is_not_held_has_a_countdown_and_ends_the_experiment(
     assert "ended, because n1 left the ring" in run.text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_own", [True, False])
 async def test_other_fault_ends_the_experiment_but_removes_no_node(is_own) -> None:
     run = await waiting_hint()
@@ -99,6 +100,7 @@ async def test_expired_hold_ends_the_experiment_even_if_it_has_been_renewed_sinc
     assert not run.held_timers()
 
 
+@pytest.mark.long
 async def test_recovery_time_says_whether_it_includes_a_hold() -> None:
     run = await waiting_hint()
     await run.obey(until="experiment 2")

@@ -63,6 +63,7 @@ async def test_tabs_and_footer_actions_are_buttons() -> None:
         await see_screen(pilot, "recovery")
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_the_shared_tab_opens_the_first_hidden_screen() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="overview"))
@@ -164,6 +165,7 @@ async def test_escape_returns_from_a_jump_to_the_live_picture() -> None:
         await see_text(pilot, "● LIVE")
 
 
+@pytest.mark.slow
 async def test_every_screen_has_a_button_and_a_link() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
@@ -175,6 +177,7 @@ async def test_every_screen_has_a_button_and_a_link() -> None:
             assert frame.link_regions(), screen
 
 
+@pytest.mark.slow
 async def test_help_overlay_blocks_clicks_on_the_screen_below() -> None:
     app = dashboard(QUIET)
     async with app.run_test(size=(80, 24)) as pilot:

@@ -50,6 +50,7 @@ def test_invalid_quorums_are_rejected(text: str) -> None:
         parse_quorums(text)
 
 
+@pytest.mark.slow
 def test_simulation_uses_the_chosen_replicas_and_quorums() -> None:
     watched = InteractiveSim(Setup(1, 5, rooms=0, answers_per_s=0, replicas=5))
     watched.world.run(watched.world.now + 4 * SECOND)

@@ -32,6 +32,7 @@ def plain_strip(run: ReaderRun) -> list[str]:
     return [re.sub(r" {2,}", " ", re.sub(r" {4,}", " | ", row)) for row in rows]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_script_matches_its_transcript(monkeypatch) -> None:
     speed_up(monkeypatch)

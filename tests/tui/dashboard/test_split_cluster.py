@@ -47,6 +47,7 @@ async def simulated_dashboard():
         await source.stop()
 
 
+@pytest.mark.long
 async def test_stale_read_is_called_stale_on_the_overview_and_in_the_diagram() -> None:
     async with simulated_dashboard() as (pilot, command):
         app = pilot.app

@@ -84,6 +84,7 @@ class Viewer(SimulatedCluster):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("is_inspected", [False, True])
 @pytest.mark.parametrize("kind", INCIDENTS)
 def test_walk_explains_each_stage_and_then_returns(kind: str, is_inspected: bool) -> None:
@@ -104,6 +105,7 @@ def test_walk_explains_each_stage_and_then_returns(kind: str, is_inspected: bool
     assert not viewer.scene.frozen
 
 
+@pytest.mark.slow
 def test_failover_that_precedes_the_recognition_of_its_split_has_a_picture() -> None:
     viewer = Viewer(is_inspected=True, architecture="failover", partitions=0).run("split n1,n2", 5)
     assert viewer.click("promoted") == "promoted"
@@ -111,6 +113,7 @@ def test_failover_that_precedes_the_recognition_of_its_split_has_a_picture() -> 
     assert [each.kind for each in caption.meanings] == ["takeover"]
 
 
+@pytest.mark.slow
 def test_each_stop_has_the_opinions_and_the_cards_of_its_moment() -> None:
     viewer = Viewer().run(*RESTART)
 
@@ -131,6 +134,7 @@ def test_each_stop_has_the_opinions_and_the_cards_of_its_moment() -> None:
     assert viewer.scene.walk.incident.subject == "n4"
 
 
+@pytest.mark.slow
 def test_hinted_handoff_shows_a_split_whose_nodes_heal_after_the_command() -> None:
     viewer = Viewer(rotate_writes=True).run("split n1,n2", 6)
     written_at = viewer.scene.view.followed.written_at
@@ -146,6 +150,7 @@ def test_hinted_handoff_shows_a_split_whose_nodes_heal_after_the_command() -> No
     assert not viewer.scene.walk.incident.stage("back").began
 
 
+@pytest.mark.slow
 def test_arrows_select_nodes_only_outside_the_walk() -> None:
     viewer = Viewer().run("kill n4", 2)
     assert OFFER not in viewer.text()  # The countdown to the rebuild is running.
@@ -159,6 +164,7 @@ def test_arrows_select_nodes_only_outside_the_walk() -> None:
     assert viewer.dashboard.state.selection.screen == "events"
 
 
+@pytest.mark.slow
 def test_walk_has_no_advice_and_the_diagnosis_is_about_the_present() -> None:
     viewer = Viewer(is_inspected=True).run("kill n4", 7)
     assert "What to do" in viewer.text()
@@ -167,6 +173,7 @@ def test_walk_has_no_advice_and_the_diagnosis_is_about_the_present() -> None:
     assert (viewer.press("A"), viewer.scene.frozen) == (None, False)
 
 
+@pytest.mark.slow
 def test_failure_before_the_history_opens_on_the_recovery_tab() -> None:
     viewer = Viewer().run("kill n4", 2)
     viewer.feed.reset(viewer.feed.view, keep_marks_until=0)
@@ -175,6 +182,7 @@ def test_failure_before_the_history_opens_on_the_recovery_tab() -> None:
     assert (selection.screen, selection.stage.name) == ("recovery", "silent")
 
 
+@pytest.mark.slow
 def test_recording_has_every_stage_from_any_position_and_returns_there() -> None:
     viewer = Viewer().run(*RESTART)
     playback = viewer.feed.playback
@@ -186,6 +194,7 @@ def test_recording_has_every_stage_from_any_position_and_returns_there() -> None
         assert (viewer.press("space"), playback.player) == (None, origin)
 
 
+@pytest.mark.slow
 def test_space_pauses_only_some_time_after_the_last_stop(monkeypatch) -> None:
     viewer = Viewer().run("kill n4", 1)
     monkeypatch.setattr(clock, "now", lambda: viewer.now)
@@ -198,6 +207,7 @@ class StreamedViewer(Viewer, StreamedCluster):
     """A dashboard that receives the facts late and in batches, as from real nodes."""
 
 
+@pytest.mark.slow
 def test_stop_includes_the_late_report_that_ends_its_stage() -> None:
     viewer = StreamedViewer().run(*RESTART)
     viewer.press("r")

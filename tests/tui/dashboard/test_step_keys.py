@@ -51,6 +51,7 @@ async def terms_of_run(run: ReaderRun, *, clicks: int) -> list[str]:
     return terms
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(2, 22))
 async def test_key_after_a_result_advances_and_every_run_has_the_same_terms(seed) -> None:
     terms = await terms_of_run(ReaderRun(seed=seed, operations_per_s=10), clicks=1)
@@ -71,6 +72,7 @@ def intended_terms() -> list[str]:
     return [*(move.outcomes[0].term for move in moves), "Eventual consistency"]
 
 
+@pytest.mark.long
 async def test_cart_changes_only_in_a_step_that_writes_it() -> None:
     run = ReaderRun(operations_per_s=0)
     await run.wait(1)

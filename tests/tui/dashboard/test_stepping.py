@@ -71,6 +71,7 @@ def test_small_screen_shows_the_choices_the_replicas_and_the_whole_sentence(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_keys_step_through_a_write_and_undo_a_kill_on_every_tab() -> None:
     source = SimSource(Setup(1, 3, rooms=0, answers_per_s=0), 20.0)
 
@@ -132,6 +133,7 @@ async def opened(fragment: str):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_step_calls_a_read_stale_only_if_the_write_was_acknowledged_before_it() -> None:
     steps = (
         "step", "put n3 cat new w=1", "deliver", "deliver n3 client reply",
@@ -161,6 +163,7 @@ async def test_step_calls_a_read_stale_only_if_the_write_was_acknowledged_before
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_read_misses_the_write_of_a_link_whose_only_replica_left_the_ring() -> None:
     # The partition keeps other replicas. If it lost all of them, the read would fail with 503.
     link = "do=4.5+split+n4&do=5+put+n4+cat+b+w=1&do=8+kill+n4&at=24"
@@ -171,6 +174,7 @@ async def test_read_misses_the_write_of_a_link_whose_only_replica_left_the_ring(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_skipped_action_waits_for_the_version_warning(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

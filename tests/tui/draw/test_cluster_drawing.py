@@ -52,6 +52,7 @@ def test_version_that_is_wider_than_the_card_is_still_shown(version: str, rows: 
     assert ["".join(row).strip() for row in frame.chars[1:]] == rows
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("count", [1, 2, 5, 6, 7, 13, 100])
 def test_key_is_on_the_band_and_covers_no_node(size: tuple[int, int], count: int) -> None:
@@ -108,6 +109,7 @@ def test_lost_message_ends_before_the_wall() -> None:
     assert column < 28
 
 
+@pytest.mark.slow
 def test_small_band_shows_every_single_unhealthy_partition() -> None:
     for partition in range(256):
         arcs = tuple(Arc("bad", "full", 2) if p == partition else Arc("band") for p in range(256))

@@ -80,6 +80,7 @@ def test_colour_metrics_match_published_values() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_all_screen_text_has_enough_contrast_in_every_theme() -> None:
     inks: dict[CellStyle, str] = {}
     for name, frame in frames():
@@ -175,6 +176,7 @@ def test_all_themes_define_the_same_roles() -> None:
     assert all(len(COLOURS[name].owners) == 8 for name in PALETTES)
 
 
+@pytest.mark.slow
 def test_only_themes_define_colours() -> None:
     named = re.compile(r"#[0-9a-fA-F]{6}\b|Style\(color|Color\.parse")
     found = [

@@ -45,6 +45,7 @@ def test_overwriting_one_half_blanks_the_other(x: int, expected: str) -> None:
     assert frame.lines() == [expected]
 
 
+@pytest.mark.slow
 def test_row_keeps_the_width_of_the_frame() -> None:
     random, frame = Random(1), Frame(12, 1)
     pieces = ["a", "─", "日", "🙂", ACCENTED, "\u0301", "\u200d", "❤\ufe0f", "\x1b"]

@@ -150,6 +150,7 @@ async def test_failed_node_is_dropped_when_no_peer_lists_it() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @in_virtual_time
 async def test_thousand_nodes_need_bounded_requests_and_connections() -> None:
     cluster = Cluster(1_000, secondaries_per_poll=10)

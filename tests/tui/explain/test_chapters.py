@@ -58,6 +58,7 @@ def watch(cluster: SimulatedCluster, *steps: str | int) -> list[tuple[str, float
     return [(name, len(list(frames)) * FRAME_US / SECOND) for name, frames in groupby(names)]
 
 
+@pytest.mark.slow
 def test_overview_shows_the_detection_the_hint_and_the_return_before_ordinary_writes() -> None:
     shown = watch(interactive(), "kill n4", 9, "start n4", 11)
     assert [name for name, _ in shown] == ["detection", "write with a hint", "return", "write"]
@@ -74,11 +75,13 @@ def test_writer_leaves_time_for_the_rebuild() -> None:
     assert watch(cluster, 4)[-1][0] == "write"
 
 
+@pytest.mark.slow
 def test_early_return_replaces_the_detection_at_once() -> None:
     shown = watch(interactive(), "kill n4", 1, "start n4", 4)
     assert shown == [("detection", 1), ("return", 4)]
 
 
+@pytest.mark.slow
 def test_newer_fault_replaces_a_picture_at_once() -> None:
     cluster = interactive().run("kill n4", 1, "kill n2")
     assert current_chapter(cluster.scene, 0).source.subject == "n2"
@@ -86,18 +89,21 @@ def test_newer_fault_replaces_a_picture_at_once() -> None:
     assert name_of(cluster.scene) == "cut"
 
 
+@pytest.mark.slow
 def test_operation_of_the_user_replaces_a_picture_at_once() -> None:
     cluster = interactive().run("kill n4", 1)
     assert current_chapter(cluster.scene, 0).kind == "detection"
     assert current_chapter(cluster.scene, cluster.now) is None
 
 
+@pytest.mark.slow
 def test_write_from_before_a_fault_without_an_incident_is_not_shown() -> None:
     cluster = interactive()
     assert name_of(cluster.scene) == "write"
     assert name_of(cluster.run("lose 5%").scene) == "nothing"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill", "pause"])
 def test_gossip_is_drawn_only_to_the_nodes_that_were_told(fault: str) -> None:
     cluster = SimulatedCluster(profile="interactive").run(f"{fault} n4", 3)
@@ -115,6 +121,7 @@ def test_gossip_is_drawn_only_to_the_nodes_that_were_told(fault: str) -> None:
     } - told
 
 
+@pytest.mark.slow
 def test_pictures_have_requests_and_counts_without_a_followed_key() -> None:
     cluster = interactive(background_writes=False, answers_per_s=20)
     shown = watch(cluster, "kill n4", 7, "start n4", 4)
@@ -126,6 +133,7 @@ def test_pictures_have_requests_and_counts_without_a_followed_key() -> None:
     assert not any(meaning.values for meaning in meanings)
 
 
+@pytest.mark.slow
 def test_return_draws_one_amber_hint_with_a_badge_and_a_total() -> None:
     scene = interactive(answers_per_s=20).run("kill n4", 6, "start n4", 2).scene
     for size in ((80, 24), (120, 36)):
@@ -138,6 +146,7 @@ def test_return_draws_one_amber_hint_with_a_badge_and_a_total() -> None:
         assert total.meaning.count > 1
 
 
+@pytest.mark.slow
 def test_late_poll_still_names_the_value_that_the_hint_carried() -> None:
     cluster = interactive().run("kill n4", 6)
     polls: list[Fact] = []
@@ -149,6 +158,7 @@ def test_late_poll_still_names_the_value_that_the_hint_carried() -> None:
     assert "tea → eggs" in text
 
 
+@pytest.mark.slow
 def test_poll_long_after_the_incident_still_names_the_value_of_the_hint() -> None:
     cluster = interactive().run("kill n4", 6)
     polls: dict[str, Fact] = {}
@@ -171,6 +181,7 @@ def test_poll_long_after_the_incident_still_names_the_value_of_the_hint() -> Non
     assert not cluster.run(2).view.episodes.active
 
 
+@pytest.mark.slow
 def test_pause_does_not_inherit_a_verdict_from_across_a_split() -> None:
     view = interactive().run("split n1,n2", 3, "pause n4", 5).view
     pause = view.incidents[-1]
@@ -180,6 +191,7 @@ def test_pause_does_not_inherit_a_verdict_from_across_a_split() -> None:
         assert set() < set(meaning.nodes) <= {"n3", "n5"}, name
 
 
+@pytest.mark.slow
 def test_values_of_an_earlier_key_are_not_drawn_after_the_user_follows_another() -> None:
     cluster = interactive().run("kill n4", 6, "start n4", 1)
     assert "tea" in "".join(paint(cluster.scene, 120, 36).lines())
@@ -187,6 +199,7 @@ def test_values_of_an_earlier_key_are_not_drawn_after_the_user_follows_another()
     assert "tea" not in "".join(paint(other, 120, 36).lines())
 
 
+@pytest.mark.slow
 def test_client_stands_on_the_side_of_the_node_that_it_calls() -> None:
     cluster = interactive().run("split n4,n5", 9)
     for size in ((80, 24), (120, 36)):

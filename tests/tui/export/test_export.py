@@ -59,6 +59,7 @@ def test_readme_animation_leads_from_the_first_screen_to_the_hint_and_its_delive
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("why", [OSError(ENOSPC, "No space left on device"), KeyboardInterrupt()])
 def test_failed_export_keeps_the_existing_file(
     why: BaseException, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -97,6 +98,7 @@ def test_animation_shows_one_version_of_each_row_at_a_time() -> None:
         assert all(end <= begin for (_, end), (begin, _) in pairwise(spans))
 
 
+@pytest.mark.slow
 def test_cast_ends_with_the_same_text_as_the_svg(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -113,6 +115,7 @@ def test_cast_ends_with_the_same_text_as_the_svg(
     assert "members" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "why"),
     [
@@ -145,6 +148,7 @@ def test_export_option_without_export_is_rejected(
     assert "--export FILE" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_animation_stops_at_the_end_of_the_recording(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -160,6 +164,7 @@ def test_animation_stops_at_the_end_of_the_recording(
     assert "quit" not in file.read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["a.svg", "a.cast", "a.html"])
 @pytest.mark.parametrize("duration", [[], ["--for", "0.25"]], ids=["still", "animation"])
 def test_a_partial_export_names_the_options_for_the_rest(
@@ -176,6 +181,7 @@ def test_a_partial_export_names_the_options_for_the_rest(
     assert "".join(flags.group().split()) in "".join(text.split())
 
 
+@pytest.mark.slow
 def test_the_suggested_options_export_everything(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -188,6 +194,7 @@ def test_the_suggested_options_export_everything(
     assert "--for" not in capsys.readouterr().out + file.read_text()
 
 
+@pytest.mark.slow
 def test_an_export_that_reaches_the_frame_limit_is_reported_as_partial(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -239,6 +246,7 @@ async def test_html_export_plays_every_screen_and_explains_its_terms(tmp_path: P
         assert {*page.requests, *phone.requests} <= {file.as_uri(), address}
 
 
+@pytest.mark.slow
 def test_animation_starts_before_the_first_mark(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -253,6 +261,7 @@ def test_animation_starts_before_the_first_mark(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_html_export_is_animated_unless_a_time_is_given(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -266,6 +275,7 @@ def test_html_export_is_animated_unless_a_time_is_given(
     assert not re.search(r", [\d.]+ s, ", capsys.readouterr().out)
 
 
+@pytest.mark.slow
 def test_bundled_recording_is_exported_from_its_first_frame(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -279,6 +289,7 @@ def test_bundled_recording_is_exported_from_its_first_frame(
     assert masterless.main([*export_to, *found.groups()]) == 0
 
 
+@pytest.mark.slow
 def test_recording_with_a_non_utf8_name_is_exported(tmp_path: Path) -> None:
     strange = tmp_path / os.fsdecode(b"caf\xe9.rec")
     strange.write_bytes(RECORDING.read_bytes())

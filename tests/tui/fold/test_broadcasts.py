@@ -89,6 +89,7 @@ def test_per_subscriber_broadcast_counts_its_network_messages() -> None:
     assert [line.node for line in view.events] == [N1, N1]
 
 
+@pytest.mark.slow
 @given(st.randoms(use_true_random=False))
 def test_broadcast_path_does_not_depend_on_fact_order(rng: Random) -> None:
     builder = broadcast()

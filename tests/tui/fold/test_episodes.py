@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import msgspec
+import pytest
 
 from cluster.config import SECOND
 from cluster.facts import CopyObserved, Fact
@@ -51,6 +52,7 @@ def catch_up_shows_a_value(view: ClusterView) -> bool:
     return any(part.meaning.values for part in parts if part.meaning)
 
 
+@pytest.mark.slow
 def test_episode_is_compressed_after_its_end_and_does_not_depend_on_the_batches() -> None:
     facts = facts_of(4, "kill n3", 4, "start n3", 11)
     view = fold(ClusterView(), facts)
@@ -63,6 +65,7 @@ def test_episode_is_compressed_after_its_end_and_does_not_depend_on_the_batches(
     assert stepwise.episodes == view.episodes
 
 
+@pytest.mark.slow
 def test_picture_names_the_key_only_if_the_receiver_is_seen_to_have_it() -> None:
     def is_copy_of_n3(fact: Fact) -> bool:
         return isinstance(fact.payload, CopyObserved) and fact.payload.subject == "n3"
@@ -82,6 +85,7 @@ def test_reports_beyond_the_limit_are_still_counted() -> None:
     assert {each.node for each in reports} == set(names)
 
 
+@pytest.mark.slow
 def test_reports_of_a_large_rebuild_leave_room_for_those_of_the_return() -> None:
     rebuild = [
         Report("transferred", NodeId(f"n{index}"), 1, NodeId("n1"), count=1)
@@ -91,6 +95,7 @@ def test_reports_of_a_large_rebuild_leave_room_for_those_of_the_return() -> None
     assert with_reports(EPISODE, [*rebuild, copy_back]).reports[-1] == copy_back
 
 
+@pytest.mark.slow
 def test_stage_of_a_damaged_episode_is_not_observed() -> None:
     view = fold(ClusterView(), facts_of(4, "kill n3", 2))
     (incident,) = view.incidents

@@ -72,6 +72,7 @@ def test_every_kind_of_fact_has_an_example() -> None:
     assert not missing, "add an example of each to EVERY in tests/tui/every_fact.py"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("payload", EVERY, ids=lambda p: type(p).__name__)
 def test_any_fact_can_be_the_first_one(payload: Payload) -> None:
     view = view_after(payload)
@@ -133,6 +134,7 @@ def test_duplicate_facts_are_ignored(seed: int, again: float) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @settings(max_examples=12, phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32), jitter_ms=st.integers(1, 80))
 def test_view_tolerates_reordering_between_nodes(seed: int, jitter_ms: int) -> None:
@@ -212,6 +214,7 @@ def test_received_message_updates_last_heard_time() -> None:
     assert view.nodes[N1].heard == {N2: START + 1}
 
 
+@pytest.mark.slow
 def test_view_collections_are_bounded() -> None:
     many = [fact(i, MessageSent(i, N2, "ping", 0)) for i in range(1, 2 * MESSAGES_MAX)]
     assert len(fold(ClusterView(), many).messages) == MESSAGES_MAX
@@ -246,6 +249,7 @@ def test_higher_incarnation_keeps_the_start_time_of_a_belief() -> None:
 # --- external observations ----------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_observed_process_exit_does_not_change_beliefs() -> None:
     view = view_at(KILLED + 20_000)
     assert view.nodes[N4].process == "gone"
@@ -319,6 +323,7 @@ def test_disagreement_ends_when_the_last_node_learns_of_the_change() -> None:
     assert news[member_status_text(N4, MemberState.DEAD)] == 122_000
 
 
+@pytest.mark.slow
 def test_disagreement_has_the_same_times_if_the_facts_arrive_out_of_order() -> None:
     facts = [each for each in story() if each.at <= END]
     deaths = [
@@ -373,6 +378,7 @@ def test_log_lines_about_nodes_have_this_wording() -> None:
     assert {"n4 is suspect", "n4 is dead"} <= {d.text for d in view_at(END).disagreements}
 
 
+@pytest.mark.slow
 def test_node_that_restarts_after_its_removal_is_not_called_cut_off() -> None:
     world = World(5)
     world.until(world.agreed, 20, "one view")

@@ -12,6 +12,8 @@ from tui.fold.fold import fold
 from tui.recording.live_buffer import LiveBuffer
 from tui.view.model import ClusterView
 
+pytestmark = pytest.mark.slow
+
 
 def fault_labels(observer: OpenObserver) -> list[str]:
     return [mark.label for mark in observer.view.marks if mark.kind in ("fault", "heal")]

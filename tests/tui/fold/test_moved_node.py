@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.inputs import DnsChanged
 from cluster.values.members import Address, NodeId
 from masterless import Simulation
 from tui.fold.fold import fold
 
 
+@pytest.mark.slow
 def test_new_address_needs_no_further_snapshot():
     facts = []
     cluster = Simulation(3, on_fact=facts.append)

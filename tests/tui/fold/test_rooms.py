@@ -242,6 +242,7 @@ def test_recovery_of_two_hundred_rooms_is_one_event() -> None:
     assert len(view.events) < recovery.rooms / 2, "rooms have no line of their own"
 
 
+@pytest.mark.slow
 def test_room_stays_on_a_dead_node_until_it_serves_elsewhere() -> None:
     gone = view_at(KILLED + 900 * MS, fallen)
     assert gone.rooms.instance_counts[N4] > 0
@@ -269,6 +270,7 @@ def test_recovery_of_a_partitioned_node_ends_after_the_heal() -> None:
     assert all(r.ended for r in view_at(HEALED, twins).rooms.recoveries)
 
 
+@pytest.mark.slow
 def test_each_room_runs_once_after_a_heal_and_both_outcomes_are_logged() -> None:
     split, healed = view_at(TWINS, twins), view_at(HEALED, twins)
     double = [r for r in split.rooms.by_name.values() if len(r.instances) > 1]
@@ -332,6 +334,7 @@ def test_rooms_do_not_depend_on_batch_size(tell: Tell, batch: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @settings(max_examples=20, phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32), jitter_ms=st.integers(1, 15))
 @pytest.mark.parametrize("tell", [fallen, drained, twins])
@@ -348,6 +351,7 @@ def test_rooms_tolerate_reordering_between_nodes(tell: Tell, seed: int, jitter_m
     recount(other)
 
 
+@pytest.mark.slow
 @settings(phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32))
 def test_room_totals_match_a_recount_for_arbitrary_facts(seed: int) -> None:
@@ -379,6 +383,7 @@ def test_room_totals_match_a_recount_for_arbitrary_facts(seed: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_room_collections_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     teller = Landlord(2)
     teller.start(N1, START)
@@ -400,6 +405,7 @@ def test_room_collections_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     assert view.rooms.unseen > 0
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_log_lines_about_rooms_have_this_wording() -> None:
     token = Token(1, N1, 7)

@@ -10,6 +10,7 @@ from textual import _time
 from tests.tui.headless import dashboard, see_cluster, see_text
 
 
+@pytest.mark.slow
 async def test_resize_is_applied_although_the_process_stalls(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -51,6 +51,8 @@ def test_job_with_a_parent_is_redrawn_after_fg_and_after_bg() -> None:
         shell.see(LEAVE_SCREEN)
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.parametrize("by_key", [True, False])
 def test_suspended_job_obeys_kill(by_key: bool) -> None:
     with open_shell(shlex.join(PROGRAM)) as shell:
@@ -64,6 +66,8 @@ def test_suspended_job_obeys_kill(by_key: bool) -> None:
         assert ENTER_SCREEN not in shell.see(f"Exit {CLEANED_UP}")
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_ctrl_z_does_not_freeze_a_program_without_a_shell() -> None:
     with open_terminal(*PROGRAM, job_control=True) as terminal:
         terminal.see_whole_screen()
@@ -71,6 +75,8 @@ def test_ctrl_z_does_not_freeze_a_program_without_a_shell() -> None:
         terminal.see_whole_screen()
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_sigcont_redraws_and_sigterm_restores_the_terminal(terminal: Terminal) -> None:
     terminal.process.send_signal(signal.SIGCONT)
     terminal.see_whole_screen()
@@ -81,6 +87,8 @@ def test_sigcont_redraws_and_sigterm_restores_the_terminal(terminal: Terminal) -
     assert terminal.echoes()
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.parametrize("job_control", [True, False])
 def test_closed_terminal_makes_the_app_clean_up(job_control: bool) -> None:
     with open_terminal(*PROGRAM, job_control=job_control) as terminal:
@@ -89,6 +97,8 @@ def test_closed_terminal_makes_the_app_clean_up(job_control: bool) -> None:
         assert terminal.exit_status() == CLEANED_UP
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_terminal_that_closes_before_the_start_is_noticed() -> None:
     with open_terminal(*PROGRAM) as terminal:
         terminal.controller.close()
@@ -103,6 +113,8 @@ def test_sigterm_is_obeyed_while_the_terminal_accepts_no_output(terminal: Termin
     assert terminal.process.wait(30) == CLEANED_UP
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_sigterm_ends_an_app_that_hangs(terminal: Terminal) -> None:
     terminal.type(b"h")
     terminal.see("hanging")
@@ -112,11 +124,15 @@ def test_sigterm_ends_an_app_that_hangs(terminal: Terminal) -> None:
     assert terminal.echoes()
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_keys_work_after_invalid_input(terminal: Terminal) -> None:
     terminal.type(bytes(range(128, 256)) + b"\x1b[200~\xfc\x1b[201~\x1b[99999999u\xe9q")
     assert terminal.exit_status() == CLEANED_UP
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.parametrize("key", [b"c", b"t", b"p"], ids=["handler", "task", "panic"])
 def test_crash_is_reported_on_the_restored_terminal(terminal: Terminal, key: bytes) -> None:
     terminal.type(key)
@@ -125,6 +141,8 @@ def test_crash_is_reported_on_the_restored_terminal(terminal: Terminal, key: byt
     assert terminal.exit_status() == 1
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 def test_only_browser_views_bypass_the_runner() -> None:
     own_app = re.compile(r"^class \w+\(App\b|\.run_async\(|\bapp\.run\(", re.MULTILINE)
     sources = [path for package in PACKAGES for path in (ROOT / package).rglob("*.py")]

@@ -28,6 +28,7 @@ def begun(path: Path) -> Recorder:
     return recorder
 
 
+@pytest.mark.slow
 def test_active_recording_is_readable_and_cannot_be_repaired(path: Path) -> None:
     with begun(path):
         before = path.read_bytes()
@@ -49,6 +50,7 @@ def test_active_recording_is_readable_and_cannot_be_repaired(path: Path) -> None
     assert is_left_alone_by_repair(path)
 
 
+@pytest.mark.slow
 def test_partial_record_in_an_active_recording_is_not_damage(path: Path) -> None:
     with begun(path):
         whole = path.read_bytes()
@@ -64,6 +66,7 @@ def test_partial_record_in_an_active_recording_is_not_damage(path: Path) -> None
         )
 
 
+@pytest.mark.slow
 def test_truncated_recording_suggests_repair(path: Path) -> None:
     recorder = begun(path)
     recorder.close()
@@ -80,6 +83,7 @@ def test_empty_active_recording_is_not_reported_as_damaged(path: Path) -> None:
     recorder.close()
 
 
+@pytest.mark.slow
 def test_recording_allows_concurrent_readers(path: Path) -> None:
     with begun(path):
         pass
@@ -87,6 +91,7 @@ def test_recording_allows_concurrent_readers(path: Path) -> None:
         assert (one.being_written, other.being_written) == (False, False)
 
 
+@pytest.mark.slow
 def test_recorder_detects_a_moved_replaced_or_removed_file(path: Path) -> None:
     recorder = begun(path)
     assert recorder.file_status == ""

@@ -91,6 +91,7 @@ async def heard(pilot: Pilot[int], app: MasterlessApp) -> None:
     await see(pilot, lambda: app.feed.view.at >= DEAD - 300_000 and not app.feed.facts)
 
 
+@pytest.mark.slow
 async def test_a_recording_plays_from_its_beginning_and_every_mark_can_be_jumped_to(
     path: Path,
 ) -> None:
@@ -115,6 +116,7 @@ async def test_a_recording_plays_from_its_beginning_and_every_mark_can_be_jumped
             assert "kill" not in shown(app).splitlines()[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_every_screen_can_show_the_past_of_a_live_cluster() -> None:
     app = live()
@@ -195,6 +197,7 @@ async def test_save_shortcuts_write_files_and_report_their_paths(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_random_keys_do_not_crash_replay_of_a_truncated_recording(path: Path) -> None:
     torn = cut(path)
     random = Random(20260107)
@@ -226,6 +229,7 @@ def slow_to_speak(path: Path) -> Path:
     return written(path, [silent, *facts])
 
 
+@pytest.mark.slow
 async def test_playback_starts_and_restarts_at_the_first_drawable_view(
     tmp_path: Path,
 ) -> None:

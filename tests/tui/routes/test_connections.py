@@ -26,6 +26,7 @@ OTHER_WAYS = re.compile(
 )
 
 
+@pytest.mark.slow
 def test_adapters_and_sources_have_no_other_way_to_connect() -> None:
     folders = ("tui/engines", "tui/sources", "masterless_addons/systems")
     paths = [path for folder in folders for path in (ROOT / folder).rglob("*.py")]

@@ -128,6 +128,7 @@ def test_no_alarm_is_raised_if_every_pod_is_a_member():
     assert non_member_pod_findings([]) == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("failure", ["refusing", "denied"])
 @pytest.mark.parametrize("pods", [1, 4])
 async def test_failed_forwards_share_one_limit_and_all_recover(kubectl, monkeypatch, pods, failure):

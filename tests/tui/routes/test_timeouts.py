@@ -11,6 +11,7 @@ from tests.addons.systems.redis.recorded import Recorded, others_answer
 from tests.addons.systems.redis.scenarios.outages import FAILOVER
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize(
     ("is_mapped", "causes"), [(False, "paused or hung"), (True, "down, paused or hung")]

@@ -158,6 +158,7 @@ def test_ssh_failures_are_attributed_to_their_own_addresses() -> None:
     assert kinds == {HostPort("a", 1): ConnectionRefusedError, HostPort("b", 1): RouteError}
 
 
+@pytest.mark.slow
 async def test_erlang_node_is_read_at_a_host_other_than_its_own(tmp_path: Path) -> None:
     name = "n1@n1.invalid"
     (tmp_path / "cookie").write_text(COOKIE)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from itertools import groupby, product
 
+import pytest
+
 from cluster.config import SECOND
 from cluster.facts import Fact, FaultInjected, Payload, WritesAudited, WritesCounted
 from cluster.values.members import NodeId
@@ -111,6 +113,7 @@ def test_history_is_bounded() -> None:
     assert [len(lane.periods) for lane in lanes.values()] == [PERIODS_MAX, 1]
 
 
+@pytest.mark.slow
 def test_panel_stays_inside_any_box() -> None:
     view = then(then(run("aarr", "aaaa"), FaultInjected("kill", N1)), LOSS)
     for width, height in product(range(0, 90, 3), range(9)):

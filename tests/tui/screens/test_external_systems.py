@@ -54,6 +54,7 @@ def text(frame: Frame) -> str:
     return "\n".join(frame.lines())
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("name", SENTENCES)
@@ -119,6 +120,7 @@ def test_recovery_screen_shows_the_polling_precision(size: tuple[int, int]) -> N
     assert_golden_body(f"foreign-recovery-{size[0]}x{size[1]}", frame)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_recovery_screen_lists_only_observable_stages(

@@ -16,6 +16,8 @@ from tui.screens.panels.cluster_picture import panel
 from tui.screens.panels.cluster_picture.description import describe_cluster
 from tui.screens.registry import paint_screen
 
+pytestmark = pytest.mark.slow
+
 
 @cache
 def split_scene() -> Scene:

@@ -33,16 +33,19 @@ def drained() -> Scene:
     return SimulatedCluster(answers_per_s=10).run("drain n1", 4).scene
 
 
+@pytest.mark.slow
 def test_drained_node_is_not_called_removed() -> None:
     shown = text(overview.paint(drained(), 120, 36))
     assert "n1 drained ─╮" in shown
     assert "removed" not in shown
 
 
+@pytest.mark.slow
 def test_short_event_gives_the_outcome_of_a_drain() -> None:
     assert "n1 finished draining" in text(overview.paint(drained(), 120, 36))
 
 
+@pytest.mark.slow
 def test_simulated_node_shows_no_bytes() -> None:
     traffic = Frame(120, 12)
     paint_traffic_panel(traffic, drained(), Box(0, 0, 120, 12))
@@ -51,12 +54,14 @@ def test_simulated_node_shows_no_bytes() -> None:
     assert "kB" not in shown
 
 
+@pytest.mark.slow
 def test_clients_panel_has_no_acks_only_after_a_wait() -> None:
     assert "no acks" not in text(recovery.paint(drained(), 200, 55))
     paused = SimulatedCluster(answers_per_s=10).run("pause n1", 2, "resume n1", 2)
     assert "no acks" in text(recovery.paint(paused.scene, 200, 55))
 
 
+@pytest.mark.slow
 def test_latency_figure_stays_while_its_chart_shows_an_idle_second() -> None:
     cluster = SimulatedCluster(answers_per_s=3)
     seen = set()

@@ -48,6 +48,7 @@ def assert_healthy(cluster: SimulatedCluster) -> None:
     assert all(incident.ended for incident in cluster.view.incidents)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize(("partitions", "is_teaching_size"), [(8, True), (16, False)])
 def test_rooms_and_explanations_name_the_teaching_size(
@@ -59,6 +60,7 @@ def test_rooms_and_explanations_name_the_teaching_size(
     assert ["teaching size" in text for text in texts] == [is_teaching_size] * 4
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_node_that_owns_nothing_says_so_and_is_healthy() -> None:
     cluster = ten_nodes()
@@ -79,6 +81,7 @@ def test_node_that_owns_nothing_says_so_and_is_healthy() -> None:
     assert IDLE in row
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "steps",
     [("kill n8", 2, "start n8"), ("split n8", 2, "heal"), ("drain n8",), ("leave n8",)],
@@ -93,6 +96,7 @@ def test_cluster_recovers_from_a_fault_of_a_node_that_owns_nothing(
     assert drain is None or drain.done
 
 
+@pytest.mark.slow
 def test_removal_of_a_node_that_owns_nothing_finishes_every_stage() -> None:
     cluster = ten_nodes().run("kill n8", 12)
     (incident,) = cluster.view.incidents
@@ -111,6 +115,7 @@ def test_demo_stays_healthy_while_it_grows_to_thirty_nodes() -> None:
     assert len(idle_nodes(cluster)) == 6
 
 
+@pytest.mark.slow
 def test_a_killed_replica_stays_marked_while_it_is_suspect() -> None:
     cluster = SimulatedCluster(partitions=TEACHING_PARTITIONS).run("kill n5")
     states: set[str] = set()

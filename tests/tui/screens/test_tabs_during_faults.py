@@ -11,6 +11,8 @@ from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.status.details.key_copies import key_copies
 from tui.view.series import node_series, operations_per_second
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("columns", [20, 50, 100])
 def test_only_a_silent_node_has_gaps_in_a_short_sparkline(columns):

@@ -53,6 +53,7 @@ def green_roles(frame: Frame) -> set[str]:
     return {role for role, (red, green, blue) in colours.items() if green > max(red, blue)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", ["silence", "closed", "route"])
 @pytest.mark.parametrize("architecture", ["masterless", "majority"])
 def test_no_screen_is_green_or_confirms_health(architecture, cause):
@@ -65,6 +66,7 @@ def test_no_screen_is_green_or_confirms_health(architecture, cause):
     assert all(claim.mark != "yes" for claim in check_guarantees(scene))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("screen", ["overview", "recovery"])
 def test_running_stage_lasts_only_until_the_last_report(screen):
     observer = LateObserver(Schedule([("pause", "n3"), 0.7]))

@@ -16,6 +16,7 @@ from tui.sources.demo import DemoSource
 from tui.sources.live import LiveSource
 
 
+@pytest.mark.slow
 async def test_a_fault_cancels_the_running_audit_before_it_takes_effect(monkeypatch) -> None:
     recovered = SimulatedCluster(3).run("kill n2", 2, "start n2", 5).view
     demo, is_auditing, events = Demo(DemoOptions(), lambda _fact: None), asyncio.Event(), []

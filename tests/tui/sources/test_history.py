@@ -114,6 +114,7 @@ def stage_times(incidents) -> list[object]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("is_truncated", [False, True])
 @pytest.mark.parametrize("fault", FAULTS)
 async def test_the_first_view_has_the_incidents_of_the_command(fault, is_truncated) -> None:
@@ -226,6 +227,7 @@ async def test_the_pictures_of_an_earlier_restart_keep_the_order_of_the_nodes() 
     assert all(order == sorted(order) for order in orders)
 
 
+@pytest.mark.slow
 def test_the_history_ends_where_the_stream_begins() -> None:
     history, snapshots, *_ = attach_after("none")
     own = [fact for fact in history if fact.node == "n1"]

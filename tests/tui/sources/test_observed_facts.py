@@ -81,6 +81,7 @@ def test_key_lookup_uses_the_hash_function_of_the_ring() -> None:
     assert place_key(replace(layout, hash_function="unknown"), "key") is None
 
 
+@pytest.mark.slow
 def test_equal_rings_are_merged_and_a_differing_node_is_named(cluster: ObservedCluster) -> None:
     cluster.rings = dict.fromkeys((f"db{n}" for n in range(10_000)), even_layout(NAMES))
     cluster.overrides[C] = {"rings": {**cluster.rings, "db7": even_layout([A, B, C])}}
@@ -128,6 +129,7 @@ def test_rates_come_from_counters_and_a_reset_gives_no_rate(cluster: ObservedClu
     assert [report.links[0].messages_per_s for report in reports] == [NOT_REPORTED, 0]
 
 
+@pytest.mark.slow
 def test_duplicates_are_kept_when_the_names_are_limited(cluster: ObservedCluster) -> None:
     twice = tuple(NamedProcess("~last", "clock", node) for node in (A, B))
     cluster.fields["named_processes"] = carts(*NAMES, count=NAMES_MAX) + twice

@@ -45,6 +45,7 @@ async def watching(setup: Setup, speed: float) -> AsyncGenerator[tuple[Pilot[int
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_simulation_supports_faults_pause_step_and_rewind() -> None:
     async with watching(Setup(7, 5), 20.0) as (pilot, source):
         app = pilot.app
@@ -99,6 +100,7 @@ async def test_resume_and_fault_keys_are_ignored_during_a_rewind() -> None:
         await see(pilot, lambda: source.now > there)
 
 
+@pytest.mark.slow
 async def test_simulation_keys_are_not_offered_without_a_simulation() -> None:
     async def begin(_take: FactSink) -> tuple[FactSource, None]:
         from tui.dashboard.feed import RecordedFacts

@@ -99,6 +99,7 @@ def verdict_text(scenario):
     return verdict(state.view, state.at).text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_verdict(scenario):
     assert verdict_text(scenario) == VERDICTS[scenario]
@@ -150,6 +151,7 @@ def test_log_of_a_failover():
     ]
 
 
+@pytest.mark.slow
 def test_master_that_returns_is_not_described_as_joining():
     story = failover.back_as_replica()
     assert {

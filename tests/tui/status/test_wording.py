@@ -33,6 +33,7 @@ def render(name: str) -> str:
     return "\n".join([name, *(f"  {label:8}{text}" for label, text in rows if text)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_messages_match_the_golden_file(name: str) -> None:
     blocks = EXPECTED.read_text("utf-8").strip().split("\n\n")

@@ -77,6 +77,7 @@ def test_the_sheet_shows_the_current_value() -> None:
     assert "n1 holds 20 for n4" in sheet("hints")
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_help_defines_terms_and_pages_keep_their_names(capsys: pytest.CaptureFixture[str]) -> None:
     def output(*words: str) -> str:

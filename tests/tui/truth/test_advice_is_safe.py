@@ -68,6 +68,7 @@ def test_the_warning_about_a_paused_master_keeps_the_writes(obeys) -> None:
     assert lost_keys(observer, "n2") == ([] if obeys else ["n2"])
 
 
+@pytest.mark.long
 @pytest.mark.wording
 @pytest.mark.parametrize(("waited_s", "facts_max"), [(5, 100_000), (25, 100_000), (25, 12)])
 def test_every_output_reports_the_discarded_writes(waited_s, facts_max) -> None:

@@ -128,6 +128,7 @@ def witnesses(monkeypatch: pytest.MonkeyPatch) -> list[Witness]:
     return witnesses
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize(
     ("schedule", "architecture"),

@@ -23,12 +23,14 @@ pytestmark = pytest.mark.wording
 QUICK_EXAMPLES = ("one-replica", "two-workers")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", QUICK_EXAMPLES)
 def test_missing_data_is_never_shown_as_recovered(name: str) -> None:
     assert not false_statements_in(EXAMPLES[name])
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", [name for name in EXAMPLES if name not in QUICK_EXAMPLES])
 def test_screens_match_the_data_in_an_example(name: str) -> None:
     assert not false_statements_in(EXAMPLES[name])

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.config import MS
 from cluster.facts import Fact, FactsLost, SnapshotTaken, WindowClosed
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.delivery import StreamedCluster
+
+pytestmark = pytest.mark.slow
 
 STEPS = ("kill n3", 1, "start n3", 1)
 

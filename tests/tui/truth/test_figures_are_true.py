@@ -138,6 +138,7 @@ def check_past_writes(judge: FigureJudge) -> None:
             assert value is None if truth is None else truth[0] <= value <= truth[1], end - START
 
 
+@pytest.mark.slow
 def test_every_figure_is_true_and_equal_on_every_tab() -> None:
     checked = check_figures(cluster_of())
     assert {each.screen for each in checked} >= {
@@ -154,12 +155,14 @@ def test_every_figure_is_true_and_equal_on_every_tab() -> None:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("uneven_reports")
 def test_figures_are_true_with_uneven_reports() -> None:
     assert len(check_figures(cluster_of())) > 100
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("architecture", ["masterless", "single", "majority"])
 @pytest.mark.parametrize("reports", ["late", "missing", "inspected"])
 def test_figures_are_true_with_imperfect_reports(reports: str, architecture: str) -> None:
@@ -170,11 +173,13 @@ def test_figures_are_true_with_imperfect_reports(reports: str, architecture: str
         assert "outage" in {each.quantity for each in checked}
 
 
+@pytest.mark.slow
 def test_failed_requests_do_not_count_as_served() -> None:
     checked = check_figures(cluster_of(inspected, "single"))
     assert {"served", "failed"} <= {each.quantity for each in checked}
 
 
+@pytest.mark.slow
 def test_counting_reads_as_writes_is_detected() -> None:
     successes = 0
 
@@ -189,6 +194,7 @@ def test_counting_reads_as_writes_is_detected() -> None:
         check_figures(cluster_of(lambda facts, _: list(map(miscounted, facts))))
 
 
+@pytest.mark.slow
 def test_dated_cards_have_the_hints_of_their_time() -> None:
     cluster = cluster_of().run("kill n2", 9, "start n2", 2)
     began = cluster.view.incidents[-1].began
@@ -202,6 +208,7 @@ def test_dated_cards_have_the_hints_of_their_time() -> None:
         assert fewest <= count <= most
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_an_absent_proxy_is_no_outage() -> None:
     cluster = cluster_of(architecture="single").run("split n3", 6, "heal", 4)
@@ -214,6 +221,7 @@ def test_an_absent_proxy_is_no_outage() -> None:
     assert 5 < float(lane_s) <= cluster.ledger.longest_silence_us("n3", cluster.now) / SECOND + 0.05
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_an_extreme_from_a_partial_history_is_omitted() -> None:
     scene = cluster_of().run("kill n2", 6).scene
@@ -221,6 +229,7 @@ def test_an_extreme_from_a_partial_history_is_omitted() -> None:
     assert not re.search(r"max \d", "".join(paint_screen("recovery", late, 120, 36).lines()))
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_a_late_observer_omits_the_maximum_of_a_short_failure_that_it_missed() -> None:
     observer = LateObserver(Schedule([("kill", "n3"), 1, ("start", "n3"), 0.3], facts_max=25))
@@ -230,6 +239,7 @@ def test_a_late_observer_omits_the_maximum_of_a_short_failure_that_it_missed() -
     assert "max 0" not in text
 
 
+@pytest.mark.slow
 def test_invalid_requests_are_no_outage() -> None:
     cluster = CountedCluster(inspected, 3, background_writes=False)
     for _ in range(100):  # Each write without a context adds a sibling, up to a limit.
@@ -242,6 +252,7 @@ def test_invalid_requests_are_no_outage() -> None:
     assert "bad" not in {period.role for period in chart.empty_periods}
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_metrics_marks_an_observed_death_and_return() -> None:
     cluster = cluster_of(inspected).run("kill n4", 6)
@@ -250,6 +261,7 @@ def test_metrics_marks_an_observed_death_and_return() -> None:
     assert re.search("n4 dead.*n4 back", lines[3])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [("kill n1", 3, "start n1"), ("pause n1", 1, "resume n1")])
 def test_metrics_brackets_the_outage_that_the_clients_measured(fault: tuple) -> None:
     cluster = cluster_of(architecture="single").run(*fault, 4)
@@ -262,6 +274,7 @@ def test_metrics_brackets_the_outage_that_the_clients_measured(fault: tuple) -> 
     assert bracket.ended - bracket.began == cluster.view.load.unwritten_us
 
 
+@pytest.mark.slow
 def test_the_current_outage_lasts_until_a_request_is_served() -> None:
     cluster = cluster_of(architecture="single").run("kill n1", 2)
     assert 1_500 * MS < cluster.view.load.current_outage_us < 2_100 * MS
@@ -279,6 +292,7 @@ HINT_SENTENCES = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_hint_counts_in_sentences_are_those_of_the_running_nodes() -> None:
     cluster, judged = cluster_of(), set()
@@ -302,6 +316,7 @@ def test_hint_counts_in_sentences_are_those_of_the_running_nodes() -> None:
     assert judged == set(HINT_SENTENCES)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_a_narrow_ring_legend_says_what_it_counts() -> None:
     cluster = cluster_of()
@@ -312,6 +327,7 @@ def test_a_narrow_ring_legend_says_what_it_counts() -> None:
         assert "partitions" in panel.lower()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", SIZES)
 def test_inspected_overview_has_each_nodes_failures_and_latency(size: tuple[int, int]) -> None:
     cluster = cluster_of(inspected)

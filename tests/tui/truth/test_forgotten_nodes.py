@@ -16,6 +16,8 @@ from tui.status.state.agreement import split_sides
 from tui.status.state.forgotten import find_forget_conflict
 from tui.view.model import ClusterView
 
+pytestmark = pytest.mark.slow
+
 MINORITY, MAJORITY = ("n1", "n2"), ("n3", "n4", "n5")
 
 

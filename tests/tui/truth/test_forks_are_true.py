@@ -59,6 +59,7 @@ def resolved() -> ForkCluster:
     return divided().run("heal", 4).write("n3", "new").run(1)
 
 
+@pytest.mark.slow
 def test_fork_follows_a_split_and_stays_until_the_next_fault() -> None:
     cluster = divided()
     assert judged_values(cluster) == ["old", "a", "b"]
@@ -71,6 +72,7 @@ def test_fork_follows_a_split_and_stays_until_the_next_fault() -> None:
     assert not judged_values(cluster.run("slow n2 5ms"))
 
 
+@pytest.mark.slow
 def test_overview_points_to_the_fork_where_keys_work() -> None:
     scene = resolved().scene
     assert all("Press 9" in text_of(scene, "overview", size) for size in SIZES)
@@ -78,6 +80,7 @@ def test_overview_points_to_the_fork_where_keys_work() -> None:
     assert "Press 9" not in text_of(replace(scene, is_lesson=True), "overview")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", ["cart", "other"])
 def test_choice_of_a_key_restores_the_list_and_its_arrow_keys(key: str) -> None:
     scene, inspector = resolved().scene, KeyInspector(lambda: None)
@@ -89,6 +92,7 @@ def test_choice_of_a_key_restores_the_list_and_its_arrow_keys(key: str) -> None:
     assert "↑↓ key" in text
 
 
+@pytest.mark.slow
 def test_small_terminal_has_the_whole_fork_or_the_vectors() -> None:
     cluster = divided()
     for size in ((60, 24), (71, 24), (72, 24), (80, 16), (80, 19), (80, 20), (200, 55)):
@@ -98,11 +102,13 @@ def test_small_terminal_has_the_whole_fork_or_the_vectors() -> None:
         assert "a is ahead in counter n1" in "".join(frame.lines())
 
 
+@pytest.mark.slow
 def test_three_siblings_have_three_branches() -> None:
     cluster = divided().run("cut n2 n3", 4).write("n2", "c").write("n3", "d").run("heal", 5)
     assert judged_values(cluster) == ["old", "a", "c", "d", "a / c / d"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", [None, "b"])
 def test_deletion_or_duplicate_that_reads_omit_gives_way(value: str | None) -> None:
     cluster = divided(left=value)
@@ -111,20 +117,24 @@ def test_deletion_or_duplicate_that_reads_omit_gives_way(value: str | None) -> N
     assert "Press 9" not in text_of(cluster.scene, "overview")
 
 
+@pytest.mark.slow
 def test_deletion_can_resolve_the_conflict() -> None:
     assert judged_values(divided().run("heal", 4).write("n3", None))[-1] == "deleted"
 
 
+@pytest.mark.slow
 def test_two_writes_through_one_node_give_way() -> None:
     cluster = divided().write("n2", "c", is_blind=True)
     assert len(cluster.on_disk("n2").siblings) == 2
     assert not judged_values(cluster)
 
 
+@pytest.mark.slow
 def test_value_that_a_wipe_destroys_ends_the_fork() -> None:
     assert not judged_values(divided().run("wipe n1"))
 
 
+@pytest.mark.slow
 def test_missed_ancestor_is_not_replaced_by_an_older_version() -> None:
     cluster = three_nodes(poll_us=5 * SECOND).write("n1", "seen").run(1)
     cluster.write("n1", "missed").run("split n1", 2).write("n1", "a").write("n2", "b").run(5)
@@ -132,6 +142,7 @@ def test_missed_ancestor_is_not_replaced_by_an_older_version() -> None:
     assert "not observed" in text_of(cluster.scene)
 
 
+@pytest.mark.slow
 def test_key_that_is_chosen_after_the_merge_has_no_fork() -> None:
     cluster = divided().run("heal", 4)
     cluster.send(ObserveKey("other"))
@@ -139,6 +150,7 @@ def test_key_that_is_chosen_after_the_merge_has_no_fork() -> None:
     assert not judged_values(cluster)
 
 
+@pytest.mark.slow
 def test_counters_of_a_restarted_node_stay_separate() -> None:
     cluster = three_nodes().write("n1", "v1").write("n1", "v2").run("kill n1", 1, "start n1", 3)
     text = text_of(cluster.write("n1", "v3").scene)
@@ -151,6 +163,7 @@ def test_counters_of_a_restarted_node_stay_separate() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_fork_of_the_demos_writer_is_true_in_each_second() -> None:
     cluster = ForkCluster().run(8, "kill n1", 6, "start n1", 8)
     for command, seconds in (("split n1,n2", 26), ("heal", 20)):
@@ -161,6 +174,7 @@ def test_fork_of_the_demos_writer_is_true_in_each_second() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("poll_us", [0, SECOND])
 @pytest.mark.parametrize("seed", range(12))
 def test_forks_are_true_under_random_writes_and_faults(seed: int, poll_us: int) -> None:

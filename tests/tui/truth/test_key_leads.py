@@ -34,6 +34,7 @@ def check_of(steps, operations_per_s: int) -> PictureCheck:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("steps", "result"),
     [
@@ -61,6 +62,7 @@ def test_totals_name_other_clients_only_if_those_caused_them(operations_per_s, k
     assert {each.kind for each in meanings if each.code == OTHER_CLIENTS} == kinds
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("answers_per_s", [0, 8])
@@ -88,6 +90,7 @@ def demo_with_rooms() -> SimulatedCluster:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_merge_of_rooms_is_omitted_only_in_the_demos_own_dashboard(monkeypatch) -> None:
     cluster = demo_with_rooms().run("split n1,n2", 8, "heal")
@@ -104,6 +107,7 @@ def test_merge_of_rooms_is_omitted_only_in_the_demos_own_dashboard(monkeypatch) 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.wording
 def test_no_stop_of_a_split_leads_with_rooms() -> None:
     scenario = Scenario((), seed=4106, partitions=8, operations_per_s=40, rooms=8)
@@ -120,6 +124,7 @@ def test_no_stop_of_a_split_leads_with_rooms() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     "steps",
     [

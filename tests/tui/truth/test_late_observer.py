@@ -44,6 +44,7 @@ def test_a_failure_during_or_after_a_split_has_its_own_incident(name) -> None:
     assert not late_observer_errors(LateObserver(schedule), watched_s=schedule.seed % 2)
 
 
+@pytest.mark.slow
 def test_a_restart_during_a_split_does_not_refute_the_failure() -> None:
     # The last kill erases the history of n3, so only its peers report its return.
     steps = [("split", "n4", "n5"), 3, ("kill", "n3"), 3, ("start", "n3"), 2, ("kill", "n3"), 3]
@@ -52,6 +53,7 @@ def test_a_restart_during_a_split_does_not_refute_the_failure() -> None:
     assert len({each.epoch for each in incidents if each.is_failure_of("n3")}) == 2
 
 
+@pytest.mark.slow
 def test_reported_cuts_do_not_explain_a_node_that_has_stopped() -> None:
     observer = LateObserver(Schedule([("split", "n1", "n2")]))
     sides = ("n1", "n2"), ("n3", "n4", "n5")

@@ -33,6 +33,7 @@ def test_sentences_of_a_random_schedule_are_true(seed: int, observer: Observer) 
     assert not OverloadedRun(draw_schedule(seed), observer).false_sentences_under_load()
 
 
+@pytest.mark.slow
 def test_one_killed_node_and_late_reports_are_no_outage() -> None:
     run = run_of().run("kill n4", 2)
     run.delivery.overload(dict.fromkeys(EVERY_NODE, LATE_MAX_US), ())
@@ -40,6 +41,7 @@ def test_one_killed_node_and_late_reports_are_no_outage() -> None:
     assert run.judged["are_stopped"]
 
 
+@pytest.mark.slow
 def test_replicas_whose_polls_time_out_are_not_called_stopped() -> None:
     run = run_of().run("split n1,n2", 2)
     run.delivery.overload({}, EVERY_NODE)
@@ -62,6 +64,7 @@ def test_rooms_of_a_late_node_are_not_called_down() -> None:
     assert not false_sentences_during(run, 6)
 
 
+@pytest.mark.slow
 def test_stopped_cluster_is_called_stopped() -> None:
     run = run_of(nodes=2).run("kill n1", "pause n2")
     assert not false_sentences_during(run, 2)
@@ -75,12 +78,14 @@ def is_pause(fact: Fact) -> bool:
     return False
 
 
+@pytest.mark.slow
 def test_node_that_hung_during_a_split_is_not_back_after_the_heal() -> None:
     run = run_of()
     run.hidden = is_pause  # Another program has sent the signal.
     assert not false_sentences_during(run.run("split n1,n2", 6, "pause n1", 4, "heal"), 3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("launcher", "probe", "expected"),
     [

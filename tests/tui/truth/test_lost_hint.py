@@ -34,6 +34,7 @@ def is_safe(run: ControlledRun) -> bool:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(1, 11))
 async def test_experiment_draws_true_pictures_and_loses_no_write(seed) -> None:
     run, kinds = ReaderRun(seed=seed, operations_per_s=20), []
@@ -53,6 +54,7 @@ async def test_experiment_draws_true_pictures_and_loses_no_write(seed) -> None:
     assert (workload.audited > 0, workload.unreadable) == (True, 0)
 
 
+@pytest.mark.slow
 def test_released_link_still_replays_its_read_repair() -> None:
     link, replay = parse_link(RELEASED_LINK), WatchSession()
     replay.handle_command(Replay(link.setup, link.actions, 0))
@@ -65,12 +67,14 @@ def test_released_link_still_replays_its_read_repair() -> None:
         parse_link("#do=5+writer+sleep")
 
 
+@pytest.mark.slow
 def test_demo_without_holds_wipes_no_node() -> None:
     run = ReaderRun(may_hold=False)
     experiments = run.progress.experiments(run.scene)
     assert [each.name for each in experiments] == ["hint", "fork", "rebuild", "join", "compare"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", ["escape", "own fault", "foreign fault", "own key"])
 async def test_interrupted_experiment_erases_no_disk_and_resumes_the_writer(cause) -> None:
     run = ReaderRun()
@@ -133,6 +137,7 @@ async def test_experiment_never_replaces_a_users_value_of_its_second_key() -> No
     assert run.stored("n1", key) == ["mine"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "steps"),
     [
@@ -148,6 +153,7 @@ def test_wipe_is_unsafe_with_too_few_replicas_or_another_fault(options, steps) -
     assert not is_safe(ControlledRun(**options).run(*steps))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("coordinator", ["n1", "n2"])
 def test_any_read_marks_the_reply_of_an_outdated_replica(coordinator) -> None:
     run = ControlledRun().run("kill n2", 5, "wipe n4", "start n4", 1, "start n2")
@@ -164,6 +170,7 @@ def test_any_read_marks_the_reply_of_an_outdated_replica(coordinator) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_wipe_is_unsafe_while_a_refilled_disk_might_be_incomplete() -> None:
     run = ReaderRun(operations_per_s=12).run("kill n3", 3, "wipe n2", "start n2", 27, "start n3", 6)
     assert run.world.host("n2").node.transfers.unproven
@@ -172,6 +179,7 @@ async def test_wipe_is_unsafe_while_a_refilled_disk_might_be_incomplete() -> Non
     await run.wait_for("might be incomplete")
 
 
+@pytest.mark.slow
 def test_count_of_stored_hints_includes_those_that_a_wipe_erased() -> None:
     run = ControlledRun(operations_per_s=20).run("kill n2", 4)
     erased = run.world.host("n4").node.hints.count_for_target("n2")

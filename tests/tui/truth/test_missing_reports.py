@@ -17,6 +17,8 @@ from tui.explain.pictures import stage_picture
 from tui.status.state.incident_accounts import incident_accounts
 from tui.view.model import ClusterView
 
+pytestmark = pytest.mark.slow
+
 
 class SlowlyConnected(StreamedCluster):
     """A cluster whose dashboard connects to each process only some time after its start."""

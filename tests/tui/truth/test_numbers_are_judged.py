@@ -15,7 +15,7 @@ from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.status.stories.story_selection import displayed_trace, select_adjacent_trace
 
-pytestmark = pytest.mark.wording
+pytestmark = [pytest.mark.wording, pytest.mark.slow]
 
 TABS = "overview", "ring", "members", "messages", "rooms", "key"
 SIZES = (80, 24), (120, 36), (200, 55)

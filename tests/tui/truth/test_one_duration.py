@@ -67,6 +67,7 @@ def boundaries(incidents: Sequence[Incident]) -> tuple[int, int, int]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("architecture", ["masterless", "failover", "majority"])
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize("seed", range(6))
@@ -79,6 +80,7 @@ def test_observers_agree(seed: int, fault: str, architecture: ArchitectureName) 
         assert incident.stage("back").began == repaired_at
 
 
+@pytest.mark.slow
 def test_observers_agree_if_the_dashboard_misses_the_first_report() -> None:
     observers = Observers(1, connect_us=(300 * MS, 400 * MS))
     observers.play(FAULTS["kill"])

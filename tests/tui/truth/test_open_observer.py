@@ -37,6 +37,7 @@ def assert_agrees_with_fresh_dashboard(schedule: Schedule) -> OpenObserver:
     return observer
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_open_dashboard_agrees_with_a_fresh_one_after_overlapping_faults(seed: int) -> None:
     assert_agrees_with_fresh_dashboard(draw_overlapping_faults(seed))
@@ -49,6 +50,7 @@ def test_open_dashboard_agrees_after_many_schedules(first_seed: int) -> None:
         assert_agrees_with_fresh_dashboard(draw_overlapping_faults(seed))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("exit_", ["kill", "leave"])
 def test_cut_ends_when_its_process_exits(exit_: str) -> None:
     steps = [("split", "n1", "n4"), 14, (exit_, "n2"), 1, ("heal",)]
@@ -57,6 +59,7 @@ def test_cut_ends_when_its_process_exits(exit_: str) -> None:
     assert not observer.view.nodes[NodeId("n2")].active_faults
 
 
+@pytest.mark.slow
 def test_cut_counts_again_when_the_same_process_reports_again() -> None:
     observer = OpenObserver(Schedule([("cut_one_way", "n1", "n2"), 1]))
     cuts = observer.view.casebook.lives.cuts
@@ -67,6 +70,7 @@ def test_cut_counts_again_when_the_same_process_reports_again() -> None:
     assert observer.view.casebook.lives.cuts == cuts != ()
 
 
+@pytest.mark.slow
 def test_snapshot_ends_a_cut_whose_heal_was_missed() -> None:
     observer = OpenObserver(Schedule([("cut", "n1", "n2"), 1]))
     before_heal = observer.view
@@ -74,6 +78,7 @@ def test_snapshot_ends_a_cut_whose_heal_was_missed() -> None:
     assert not fold(before_heal, observer.snapshots()).casebook.lives.faults
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fault",
     [("split", "n1", "n4"), ("split", "n2"), ("cut", "n1", "n2"), ("lose", "n2")],
@@ -86,6 +91,7 @@ def test_heal_is_no_return_of_a_node_that_has_exited(fault: Step) -> None:
     assert incident.removed
 
 
+@pytest.mark.slow
 def test_heal_of_a_cut_does_not_claim_that_a_stopped_peer_is_reachable() -> None:
     observer = OpenObserver(Schedule([("kill", "n5"), ("split", "n4", "n5"), 3, ("heal",), 1]))
     events = screen_text(observer.view, observer.now, "events")
@@ -93,6 +99,7 @@ def test_heal_of_a_cut_does_not_claim_that_a_stopped_peer_is_reachable() -> None
     assert "can reach" not in events
 
 
+@pytest.mark.slow
 def test_end_of_packet_loss_during_a_split_is_no_heal_of_the_network() -> None:
     observer = OpenObserver(Schedule([("lose",), 2, ("split", "n1"), 1, ("end_losses",)]))
     for _ in range(8):

@@ -72,22 +72,26 @@ def contradictions_in(scenario: Scenario, run: type[ScenarioRun] = ScenarioRun) 
     return contradictions([(scene.view, scene.now) for scene in run(scenario).scenes()])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", cases(ADAPTER_VIEWS))
 def test_outputs_agree_about_an_external_system(name: str) -> None:
     assert not contradictions(ADAPTER_VIEWS[name]())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", cases(SIMULATED))
 def test_outputs_agree_in_an_example(name: str) -> None:
     assert not contradictions_in(SIMULATED[name])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", cases(HEADLINES))
 def test_the_headlines_of_the_tabs_agree(name: str) -> None:
     assert not contradictions_in(HEADLINES[name], TracedRun)
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(16))
 @pytest.mark.parametrize("draw", [draw_scenario, draw_commands, draw_wipes, with_packet_loss])
 def test_outputs_agree_under_overlapping_faults(draw: Callable[[int], Scenario], seed: int) -> None:
@@ -95,6 +99,7 @@ def test_outputs_agree_under_overlapping_faults(draw: Callable[[int], Scenario],
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", [name for name in NETWORK_FAULTS if name != "outage"])
 def test_outputs_agree_about_an_unannounced_network_fault(name: str) -> None:
     views = [(scene.view, scene.now) for scene in BadSwitchRun(NETWORK_FAULTS[name]).scenes()]
@@ -103,6 +108,7 @@ def test_outputs_agree_about_an_unannounced_network_fault(name: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(16))
 def test_outputs_agree_under_faults_during_unannounced_loss(seed: int) -> None:
     assert not contradictions_in(with_packet_loss(seed), BadSwitchRun)

@@ -49,18 +49,21 @@ def assert_story_is_true(story: str, nodes: int, **options: int) -> None:
             assert not faults, f"{steps} at {size}: {faults}\n{ring}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("story", STORIES)
 def test_bars_and_rows_are_true(story: str) -> None:
     assert_story_is_true(story, 5, partitions=64)
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("story", STORIES)
 @pytest.mark.parametrize(("nodes", "partitions", "replicas"), [(12, 64, 3), (7, 16, 5)])
 def test_bars_and_rows_of_other_clusters_are_true(story, nodes, partitions, replicas) -> None:
     assert_story_is_true(story, nodes, partitions=partitions, replicas=replicas)
 
 
+@pytest.mark.slow
 def test_the_judges_reject_a_picture_of_an_earlier_ring() -> None:
     cluster = WatchedCluster(5, rooms=0, answers_per_s=0, partitions=64).run(5)
     frame = paint_screen("overview", replace(cluster.scene, colour=False), 160, 45)

@@ -35,6 +35,7 @@ def overview(scene: Scene) -> str:
     return "\n".join(paint_screen("overview", scene, 120, 36).lines())
 
 
+@pytest.mark.slow
 def test_node_that_knows_only_former_processes_of_its_peers_is_a_side() -> None:
     steps = [("kill", "n3"), *restarts("n1"), ("split", "n3"), ("start", "n3"), 5]
     observer = LateObserver(Schedule(steps, nodes=3))
@@ -43,6 +44,7 @@ def test_node_that_knows_only_former_processes_of_its_peers_is_a_side() -> None:
         assert [side.nodes for side in sides] == [("n1", "n2"), ("n3",)]
 
 
+@pytest.mark.slow
 def test_replicas_are_not_counted_while_the_gained_partitions_are_unknown() -> None:
     observer = LateObserver(Schedule([*restarts("n2", "n3", "n4"), ("kill", "n5"), 11]))
     facts = observer.failure_history().facts
@@ -52,6 +54,7 @@ def test_replicas_are_not_counted_while_the_gained_partitions_are_unknown() -> N
     assert observer.dashboard().history[-1].served == (0, 0, 0, 64)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_split_that_only_one_side_remembers_is_not_called_a_failure() -> None:
     steps = [("split", "n3"), 5, ("heal",), 4, *restarts("n2", "n3")]
@@ -63,6 +66,7 @@ def test_split_that_only_one_side_remembers_is_not_called_a_failure() -> None:
     assert "network split" in text
 
 
+@pytest.mark.slow
 def test_request_from_before_the_last_stream_opened_is_no_example() -> None:
     cluster = StreamedCluster(3, background_writes=False, answers_per_s=12)
     late = replace(cluster.view.nodes[NodeId("n3")], told_from=cluster.now)
@@ -70,6 +74,7 @@ def test_request_from_before_the_last_stream_opened_is_no_example() -> None:
     assert refresh_saved_traces(NO_STORIES, view, cluster.now, "").playing.subject != "operation"
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_partitions_that_fallbacks_serve_are_not_below_quorum() -> None:
     observer = LateObserver(Schedule([("kill", "n2"), ("kill", "n5"), 4]))
@@ -78,6 +83,7 @@ def test_partitions_that_fallbacks_serve_are_not_below_quorum() -> None:
     assert text.count("need a fallback") == 2
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_node_that_waits_for_its_seeds_creates_and_copies_nothing() -> None:
     steps = [("kill", "n1"), ("kill", "n2"), ("kill", "n3"), ("wipe", "n3"), ("start", "n3"), 2]
@@ -98,6 +104,7 @@ def test_pause_of_the_workload_is_a_gap() -> None:
     assert saved == [28, *[None] * 7, 28]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_status_mentions_the_comparison_that_a_restarted_node_awaits() -> None:
     simulation = Simulation(5, seed=1, config=PROFILES["lan"])

@@ -26,6 +26,8 @@ from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.status.state.incident_accounts import NOT_MEASURED, incident_accounts
 
+pytestmark = pytest.mark.slow
+
 SPLIT = [("split", "n1", "n2"), 5, ("heal",), 4]
 
 

@@ -70,6 +70,7 @@ def test_captions_of_an_outage_are_true(steps, architecture, kinds) -> None:
     assert kinds <= check.judged.keys()
 
 
+@pytest.mark.slow
 def test_caption_of_a_forming_cluster_is_true_only_at_the_start() -> None:
     check = PictureCheck(RESTART)
     now, forming = check.run.now, Meaning("forming")
@@ -77,6 +78,7 @@ def test_caption_of_a_forming_cluster_is_true_only_at_the_start() -> None:
     assert not Judge(check.wiretap, now, now).forming(forming)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["wiped", "concurrent", "lacks", "vacancy"])
 def test_meaning_of_an_outage_is_false_in_a_healthy_cluster(kind: MarkKind) -> None:
     check = PictureCheck(Schedule(Scenario((), 3, architecture="single")))
@@ -103,6 +105,7 @@ def test_write_does_not_get_the_failure_of_a_read_that_times_out_beside_it() -> 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("report_kind", "mark_kind"),
     [("hints stored", "hints kept"), ("hints delivered", "hints delivered")],

@@ -51,12 +51,14 @@ def assert_join_and_scores_are_true(nodes: int, partitions: int, replicas: int) 
         assert lengths == sorted(lengths, reverse=True)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_join_and_scores_of_the_demo_are_true() -> None:
     assert_join_and_scores_are_true(5, 8, 3)
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.wording
 @pytest.mark.parametrize(
     "shape",
@@ -68,6 +70,7 @@ def test_join_and_scores_of_other_clusters_are_true(shape: tuple[int, int, int])
     assert_join_and_scores_are_true(*shape)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_no_load_limit_is_stated_if_a_node_exceeds_it() -> None:
     cluster = StreamedCluster(4, profile="interactive", partitions=11).run("add", 4)
@@ -84,6 +87,7 @@ def ring_and_table(nodes: int, replicas: int, max_load_ratio: float) -> tuple[Ri
     return ring, RingTable(ring.digest, ring.members, ring.partitions, replicas, owners)
 
 
+@pytest.mark.slow
 def test_ranking_of_one_partition_equals_a_replay_of_the_whole_ring() -> None:
     for nodes, replicas, partition in product((4, 6, 9, 13, 30), (1, 2, 3), range(8)):
         ring, table = ring_and_table(nodes, replicas, RingConfig().load_slack)
@@ -105,6 +109,7 @@ def test_share_of_hash_modulo_equals_a_count_over_all_hashes() -> None:
             assert 100 * share == pytest.approx(modulo_percent(before, before + joining, replicas))
 
 
+@pytest.mark.slow
 def test_join_has_no_result_while_a_transfer_runs() -> None:
     cluster = StreamedCluster(4, profile="interactive", partitions=8)
     cluster.run("slow n1 100ms", "slow n2 100ms", "add")

@@ -20,6 +20,8 @@ from cluster.values.fault_actions import parse_fault
 from cluster.values.versions import merkle_leaf_index, scan_position
 from tests.tui.truth.delivery import Delivery, StreamedCluster
 
+pytestmark = pytest.mark.slow
+
 WRITE_INTERVAL_US = 50 * MS
 FAULTS = {
     "kill": ("kill n3", "start n3"),

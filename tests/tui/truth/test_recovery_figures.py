@@ -25,6 +25,8 @@ from tui.explain.pictures import stage_picture
 from tui.screens.registry import paint_screen
 from tui.status.state.incident_accounts import incident_accounts, unresolved_incidents
 
+pytestmark = pytest.mark.slow
+
 PEERS = ("n1", "n2", "n4", "n5")
 REPORT_S = 0.55
 """A stage that ends with the nodes' periodic reports can last two more of their intervals."""

@@ -146,11 +146,13 @@ def test_expired_hints_are_doubted_until_the_repair(seed, monkeypatch) -> None:
     assert HintsExpired in cluster.kinds
 
 
+@pytest.mark.slow
 def test_delivered_hints_leave_no_doubt() -> None:
     cluster = UnfollowedCluster(1).run("kill n2", 3, "start n2", 1)
     assert not cluster.view.lost_hints
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill n4", "pause n4"])
 def test_hints_of_a_removed_node_are_lost(fault, monkeypatch) -> None:
     with_slow_repair(monkeypatch)
@@ -159,6 +161,7 @@ def test_hints_of_a_removed_node_are_lost(fault, monkeypatch) -> None:
     assert list(cluster.view.lost_hints) == ["n2"]
 
 
+@pytest.mark.slow
 def test_replica_that_stays_outdated_is_doubted_without_any_hint() -> None:
     cluster = SimulatedCluster(partitions=8).run(1)
     view, key = cluster.view, cluster.view.followed.key
@@ -178,6 +181,7 @@ def test_replica_that_stays_outdated_is_doubted_without_any_hint() -> None:
         assert ("unrepaired", (name,)) in shown
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cluster_type", [SimulatedCluster, StreamedCluster])
 def test_writes_in_flight_do_not_change_the_statement(cluster_type) -> None:
     cluster = cluster_type(partitions=8, answers_per_s=10, background_writes=False)

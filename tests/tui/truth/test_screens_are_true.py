@@ -31,6 +31,7 @@ def run_of(architecture: ArchitectureName, nodes: int, episode: TimedFault) -> R
     return Run(replace(setup, duration_us=FAULTS_US + 3 * SECOND), (episode,))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 23, 161, pytest.param(9, marks=pytest.mark.slow)])
 def test_frames_of_a_random_run_are_true(seed: int) -> None:
     assert not false_statements(Run(setup_of(seed)))
@@ -61,6 +62,7 @@ def test_frames_of_a_long_fault_are_true(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("replicas", "seconds", "commands"),
     [
@@ -83,6 +85,7 @@ def test_frames_of_combined_faults_are_true(
     assert not false_statements(run, press_keys=False, script=script)
 
 
+@pytest.mark.slow
 def test_heal_key_heals_a_cut_that_the_dashboard_did_not_make() -> None:
     run = run_of("masterless", 3, TimedFault(1, "cut", SECOND, 0, "n1", ("n2",)))
     scenes = run.scenes()

@@ -76,6 +76,7 @@ def open_sides(scene: Scene) -> list[object]:
     return [each.sides for each in scene.view.incidents if each.sides and not each.ended]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", [pytest.param(n, marks=() if n in QUICK else pytest.mark.slow) for n in EXAMPLES]
 )
@@ -96,6 +97,7 @@ def test_incident_keeps_all_its_sides_after_the_heal() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("run", [UnannouncedSplitRun, UnannouncedRun])
 @pytest.mark.parametrize("percent", [1, 30])
 def test_split_that_begins_during_loss_gets_an_incident(
@@ -107,6 +109,7 @@ def test_split_that_begins_during_loss_gets_an_incident(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("run", [UnannouncedSplitRun, UnannouncedRun])
 def test_later_loss_keeps_the_incident_of_a_split(run: type[ScenarioRun]) -> None:
     scenes = list(run_of(Scenario(("split n1,n2", 7, "lose 30%", 8)), run).scenes())
@@ -117,6 +120,7 @@ def test_later_loss_keeps_the_incident_of_a_split(run: type[ScenarioRun]) -> Non
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("percent", [40, 90])
 def test_loss_alone_forms_no_sides(percent: int) -> None:
     for scene in run_of(Scenario((f"lose {percent}%", 20, "lose nothing", 6))).scenes():

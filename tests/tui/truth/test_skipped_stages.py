@@ -13,6 +13,8 @@ from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.skip_checks import unneeded_stages
 from tui.screens.registry import paint_screen
 
+pytestmark = pytest.mark.slow
+
 KILL_ALL = tuple(step for n in (4, 5, 1, 2, 3) for step in (f"kill n{n}", 1))
 EXAMPLES = {
     "every-node-killed": Scenario((*KILL_ALL, "add", 1, "start n3", 5), partitions=8),

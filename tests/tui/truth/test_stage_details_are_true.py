@@ -22,7 +22,7 @@ from tui.screens.recovery.figures import incident_time_axis
 from tui.screens.registry import paint_screen
 from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
 
-pytestmark = pytest.mark.wording
+pytestmark = [pytest.mark.wording, pytest.mark.slow]
 
 DEMO = {"partitions": 8, "profile": "interactive"}
 WRITE = "write some keys"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS
@@ -21,6 +22,8 @@ from tui.explain.pictures import stage_picture
 from tui.explain.pictures.model import StagePicture
 from tui.screens.overview.screen import paint
 from tui.status.stories.story import operation_result
+
+pytestmark = pytest.mark.slow
 
 
 def cluster_of(nodes: int, **options: object) -> StreamedCluster:

@@ -13,6 +13,8 @@ from tui.status.health.verdict import verdict
 from tui.status.state.assessment import assess
 from tui.status.state.placement import Health
 
+pytestmark = pytest.mark.slow
+
 REMOVAL = [("kill", "n3"), 25]
 
 

@@ -65,6 +65,7 @@ def is_poll(fact: Fact) -> bool:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("poll_delay_s", [0, 9])
 @pytest.mark.parametrize("kind", RECOVERIES)
 @pytest.mark.parametrize("seed", range(1, 7))
@@ -79,6 +80,7 @@ def test_each_repair_has_its_arrow_however_late_the_polls_are(seed, kind, poll_d
     assert {card.state for card in stops["one view"].cards.values()}.isdisjoint({"outdated"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("delay_ms", [20, 700])
 def test_last_hint_before_the_return_is_the_one_that_is_delivered(delay_ms) -> None:
     run = Run().run("kill n2", 1)
@@ -93,6 +95,7 @@ def test_last_hint_before_the_return_is_the_one_that_is_delivered(delay_ms) -> N
     )
 
 
+@pytest.mark.slow
 def test_hint_that_follows_the_restart_is_the_one_that_is_delivered() -> None:
     run = Run().run("slow n2 100ms", "kill n2", 1)
     run.write(b"red")
@@ -103,6 +106,7 @@ def test_hint_that_follows_the_restart_is_the_one_that_is_delivered() -> None:
     assert [each.values for each in stops["returned"].repairs] == [("blue",)]
 
 
+@pytest.mark.slow
 def test_stops_draw_all_gossip_and_the_comparisons() -> None:
     run, told = Run(), set()
 
@@ -126,6 +130,7 @@ def test_stops_draw_all_gossip_and_the_comparisons() -> None:
     assert len(stops["trees clean"].arrows("comparison")) == 4
 
 
+@pytest.mark.slow
 def test_change_with_an_unknown_sender_has_no_arrow_above_it(monkeypatch) -> None:
     monkeypatch.setattr(ArrivalLog, "watch", lambda _log, _key: ())
     stop = Run().run("kill n2", 6, "start n2", 3).walk()["returned"]
@@ -135,6 +140,7 @@ def test_change_with_an_unknown_sender_has_no_arrow_above_it(monkeypatch) -> Non
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["restart", "rebuild", "lost hint"])
 def test_nodes_of_an_earlier_release_get_an_inferred_arrow(monkeypatch, kind) -> None:
     monkeypatch.setattr(Replica, "watch_arrivals", lambda _replica, _key: None)
@@ -164,6 +170,7 @@ def test_cards_have_the_replicas_of_their_stage_although_the_poll_is_late() -> N
     assert {name for name, card in cards.items() if card.is_replica} == set(owners)
 
 
+@pytest.mark.slow
 def test_write_whose_result_is_reported_last_is_drawn_as_saved() -> None:
     run = Run().run("kill n2", 1)
     run.is_held = lambda fact: fact.node == "n1"
@@ -173,6 +180,7 @@ def test_write_whose_result_is_reported_last_is_drawn_as_saved() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     "steps",
     [("split n1,n2", 33, "heal"), ("kill n5", 5, "pause n4", 1, "start n5", 4, "resume n4")],
@@ -195,6 +203,7 @@ def drawn_durations(scene: Scene) -> dict[int, str]:
     return {index: match[0] for index, match in enumerate(found) if match}
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("late_s", [1, 0, 10])
 def test_stage_has_one_duration_throughout_the_walk(late_s: int) -> None:

@@ -44,6 +44,7 @@ def screen_text(name: ScreenName, scene: Scene) -> str:
     return "\n".join(paint_screen(name, scene, 120, 36).lines())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "steps",
     [
@@ -63,6 +64,7 @@ def test_only_the_wipe_is_blamed_for_the_missing_data(steps: tuple[str | int, ..
         assert "recovered" not in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["overview", "events", "recovery"])
 def test_wipe_is_not_called_a_kill(name: ScreenName) -> None:
     text = screen_text(name, play(*WIPE).scene)
@@ -76,10 +78,12 @@ def test_no_check_of_writes_is_ticked_after_data_loss() -> None:
     assert all(check.mark != "yes" for check in checks)
 
 
+@pytest.mark.slow
 def test_ring_does_not_call_an_empty_replica_down() -> None:
     assert "none up" not in screen_text("ring", play(*WIPE).scene)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("replicas", [1, 3])
 def test_wiped_node_copies_only_its_partitions_that_another_node_has(replicas: int) -> None:
     played = Played("wipe n3", 1, "start n3", replicas=replicas)
@@ -96,6 +100,7 @@ def test_wiped_node_copies_only_its_partitions_that_another_node_has(replicas: i
     assert max(counts) == owned - played.missing
 
 
+@pytest.mark.slow
 def test_recovery_offers_to_start_the_same_node_as_the_footer() -> None:
     scene = play("wipe n3", "kill n4", 12, replicas=2).scene
     for selected in (None, *scene.view.nodes):
@@ -103,6 +108,7 @@ def test_recovery_offers_to_start_the_same_node_as_the_footer() -> None:
         assert ("start n3" in text) != ("start n4" in text)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("replicas", [1, 3])
 def test_incidents_command_reports_a_recovery_only_if_the_data_is_back(replicas: int) -> None:
     played = play(*WIPE, 2, replicas=replicas)

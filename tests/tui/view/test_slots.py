@@ -7,6 +7,7 @@ from operator import attrgetter
 from random import Random
 from statistics import fmean
 
+import pytest
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -39,6 +40,7 @@ def mean_of_each_microsecond(history: list[Reading], began: int) -> float | None
     return fmean(known) if known else None
 
 
+@pytest.mark.slow
 def test_slots_have_the_mean_of_the_time_that_was_reported() -> None:
     """The histories grow unevenly and with gaps, lose their oldest samples, and branch."""
     for seed in range(8):

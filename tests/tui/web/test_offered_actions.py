@@ -10,6 +10,7 @@ from tui.draw.frame import Button
 from tui.keys import KEYS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("screen", SCREENS)
 @pytest.mark.parametrize("size", [(120, 36), (55, 43)])
 def test_viewer_has_no_button_for_a_local_action(screen, size):

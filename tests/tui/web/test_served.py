@@ -154,6 +154,7 @@ async def test_page_needs_its_viewing_token_by_default(allow_faults: bool) -> No
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_port_in_use_raises_an_error_with_the_address() -> None:
     async with page() as (pages, _):
         port = int(pages.origin.rsplit(":", 1)[1])
@@ -163,6 +164,7 @@ async def test_port_in_use_raises_an_error_with_the_address() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_number_of_viewers_is_limited() -> None:
     async with page() as (pages, _), ClientSession() as session:
         sockets = [
@@ -178,6 +180,7 @@ async def test_number_of_viewers_is_limited() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_only_a_viewer_with_the_token_can_inject_faults() -> None:
     async with served(*WORLD) as pages, ClientSession() as session:
         assert pages.token
@@ -222,6 +225,7 @@ async def test_only_a_viewer_with_the_token_can_inject_faults() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_viewers_are_disconnected_when_the_dashboard_exits() -> None:
     async with ClientSession() as session:
         async with served(*WORLD) as pages:
@@ -235,6 +239,7 @@ async def test_viewers_are_disconnected_when_the_dashboard_exits() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_recording_with_a_non_utf8_name_is_served(tmp_path: Path) -> None:
     strange = tmp_path / os.fsdecode(b"100% caf\xe9.rec")
     strange.write_bytes(RECORDING.read_bytes())

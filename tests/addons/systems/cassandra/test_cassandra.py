@@ -48,6 +48,7 @@ def accusers(seen: Observation, name: str, state: MemberState = MemberState.DEAD
     return sorted(r.name for r in rows if r.opinions[NodeId(name)].state is state)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ["healthy", "replaced"])
 async def test_one_address_reveals_a_healthy_cluster(case: str) -> None:
     seen = await scenarios.recorded.last(case)
@@ -57,6 +58,7 @@ async def test_one_address_reveals_a_healthy_cluster(case: str) -> None:
     assert all(len(row.traffic) == 3 for row in seen.poll.rows.values())
 
 
+@pytest.mark.slow
 async def test_traffic_is_labelled_if_a_login_adds_to_it() -> None:
     assert "includes polling" in "".join((await scenarios.recorded.last("healthy")).home(120))
     traits = open_engine("cassandra", "127.0.0.1", None).info.traits
@@ -64,6 +66,7 @@ async def test_traffic_is_labelled_if_a_login_adds_to_it() -> None:
     assert not traits.traffic_includes_polls
 
 
+@pytest.mark.slow
 async def test_dead_node_still_owns_tokens() -> None:
     seen = await scenarios.recorded.last("killed")
     seen.expect("copies-missing/dead-owner", N4, f"replace_address_first_boot={N4}", "dc1", "r2")
@@ -72,6 +75,7 @@ async def test_dead_node_still_owns_tokens() -> None:
     assert [(stage.subject, stage.state) for stage in seen.poll.recovery] == [(N4, "manual")]
 
 
+@pytest.mark.slow
 async def test_two_dead_nodes_cost_some_ranges_their_quorum() -> None:
     seen = await scenarios.recorded.last("two-down")
     seen.expect("queries-refused/no-quorum", f"{N3} {N4}", "shop", must_start=f"{N3} {N4}")
@@ -89,6 +93,7 @@ async def test_first_poll_reports_an_earlier_failure_without_a_start_time(
     assert all(down_since_first_poll(seen.view, incident) for incident in seen.view.incidents)
 
 
+@pytest.mark.slow
 async def test_isolated_node_has_its_own_view() -> None:
     seen = await scenarios.recorded.last("isolated")
     seen.expect("queries-refused/no-quorum", f"{N1} {N3} {N4}", "100%", N2)
@@ -96,6 +101,7 @@ async def test_isolated_node_has_its_own_view() -> None:
     assert (accusers(seen, N2), accusers(seen, N1)) == ([N1, N3, N4], [N2])
 
 
+@pytest.mark.slow
 async def test_replacement_ends_with_a_repair_of_the_new_node() -> None:
     connected, streaming, joined, repaired = await scenarios.replacement.run()
     assert N5 in connected.finding.next_step
@@ -116,6 +122,7 @@ async def test_replacement_ends_with_a_repair_of_the_new_node() -> None:
     assert [stage.state for stage in repaired.poll.recovery] == ["done"]
 
 
+@pytest.mark.slow
 async def test_replaced_node_is_not_to_be_started_while_the_token_maps_lag() -> None:
     (seen,) = await scenarios.replacement_before_the_token_maps_change.run()
     assert (N4, "running") in [(s.subject, s.state) for s in seen.poll.recovery]
@@ -131,6 +138,7 @@ async def test_rolling_restart_waits_for_hints_that_are_not_listed_yet(cluster: 
     assert not reason_to_wait_for_hints(view, later, later - HINT_DELAY_US)
 
 
+@pytest.mark.slow
 async def test_crash_is_estimated_until_each_node_reports_its_own_verdict() -> None:
     (
         _,
@@ -152,6 +160,7 @@ async def test_crash_is_estimated_until_each_node_reports_its_own_verdict() -> N
     assert back.diagnoses == ["recovery-progress/repair-due"]
 
 
+@pytest.mark.slow
 async def test_split_is_reported_before_the_failure_detectors_notice() -> None:
     _, normal_gap, split, *worse = await scenarios.split_while_watching.run()
     assert normal_gap.status.fine
@@ -163,17 +172,20 @@ async def test_split_is_reported_before_the_failure_detectors_notice() -> None:
         assert N1 not in seen.finding.nodes
 
 
+@pytest.mark.slow
 async def test_slow_gossip_between_survivors_is_not_a_split() -> None:
     seen = await scenarios.slow_gossip_between_survivors.last()
     assert [(f.subcode, f.nodes) for f in seen.view.adapter_findings] == [("no-quorum", (N1, N3))]
 
 
+@pytest.mark.slow
 async def test_hints_are_not_shown_as_in_delivery_to_a_crashed_node() -> None:
     before, after = await scenarios.hints_for_a_node_that_just_crashed.run()
     assert before.poll.rows[NodeId(N5)].hints
     assert not after.poll.rows[NodeId(N5)].hints
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", ["starting", "disabled"])
 async def test_member_that_refuses_clients_is_an_alarm_but_not_down(variant: str) -> None:
     seen = await scenarios.client_port_closed.last(variant)
@@ -181,6 +193,7 @@ async def test_member_that_refuses_clients_is_an_alarm_but_not_down(variant: str
     assert accusers(seen, N4, MemberState.ALIVE) == [N1, N2, N3]
 
 
+@pytest.mark.slow
 async def test_shares_equal_those_of_the_queries_that_failed() -> None:
     """In the recorded cluster, 23.0% of 500 queries failed at QUORUM, and all queries failed at
     LOCAL_QUORUM in dc2.
@@ -193,6 +206,7 @@ async def test_shares_equal_those_of_the_queries_that_failed() -> None:
     assert "100%" in local.impact
 
 
+@pytest.mark.slow
 async def test_repair_stays_due_for_an_hour_after_an_outage_without_hints() -> None:
     down, back, later = await scenarios.handoff_disabled_during_outage.run()
     assert down.diagnoses == ["copies-missing/dead-owner", "copies-missing/handoff-disabled"]
@@ -200,6 +214,7 @@ async def test_repair_stays_due_for_an_hour_after_an_outage_without_hints() -> N
     assert not later.diagnoses
 
 
+@pytest.mark.slow
 async def test_hints_can_be_disabled_for_one_data_centre() -> None:
     seen = await scenarios.recorded.last("handoff-off")
     steps = {
@@ -209,12 +224,14 @@ async def test_hints_can_be_disabled_for_one_data_centre() -> None:
     assert "enablehandoff" in steps[(N2,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ["join-paused", "join-idle", "join-failed", "stream-stalled"])
 async def test_join_is_repeated_with_the_option_that_cassandra_5_requires(case: str) -> None:
     seen = await scenarios.recorded.last(case)
     assert f"{N8} with -Dcassandra.reset_bootstrap_progress=true" in seen.finding.next_step
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "variant", "diagnoses", "fine"),
     [
@@ -257,6 +274,7 @@ def requirements(seen: Observation, kind: str) -> list[tuple[tuple[str, ...], in
     return [(r.nodes, r.needed) for r in seen.poll.evidence.requirements if r.kind == kind]
 
 
+@pytest.mark.slow
 async def test_evidence_has_each_level_with_its_usable_nodes() -> None:
     killed = await scenarios.recorded.last("killed")
     assert killed.poll.evidence is not None
@@ -267,6 +285,7 @@ async def test_evidence_has_each_level_with_its_usable_nodes() -> None:
     assert ((N5,), 2) in requirements(await scenarios.recorded.last("two-dcs"), "data")
 
 
+@pytest.mark.slow
 async def test_changes_of_the_ring_are_operations_in_progress() -> None:
     ((nodes, needed),) = requirements(await scenarios.recorded.last("joining"), "operation")
     assert N8 in nodes
@@ -286,6 +305,7 @@ async def test_logins_use_the_configured_level(variant: str, needed: int, is_wea
     assert seen.status.fine
 
 
+@pytest.mark.slow
 async def test_disabled_gossip_is_neither_an_outage_nor_a_split() -> None:
     seen = await scenarios.gossip_disabled.last("alone")
     seen.expect("copies-missing/gossip-disabled", N4, "enablegossip")
@@ -296,6 +316,7 @@ async def test_disabled_gossip_is_neither_an_outage_nor_a_split() -> None:
     worse.expect("queries-refused/no-quorum", f"{N3} {N4}", "enablegossip", must_start=N3)
 
 
+@pytest.mark.slow
 async def test_node_that_is_replaced_at_its_address_is_down_and_then_needs_a_repair() -> None:
     during, after = await scenarios.replacement_at_the_same_address.run("alone")
     during.expect("copies-missing/dead-owner", N4, "wait for the replacement")
@@ -307,6 +328,7 @@ async def test_node_that_is_replaced_at_its_address_is_down_and_then_needs_a_rep
     serving.expect("copies-missing/ring-not-joined", N4, "nodetool join")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", ["blocked", "expiring"])
 async def test_broken_link_is_reported_although_gossip_goes_around_it(variant: str) -> None:
     doubtful, broken, repaired = await scenarios.waiting_messages.run(variant)
@@ -315,6 +337,7 @@ async def test_broken_link_is_reported_although_gossip_goes_around_it(variant: s
     assert not repaired.diagnoses
 
 
+@pytest.mark.slow
 async def test_broken_link_counts_against_the_quorum_of_its_ends() -> None:
     _, seen, _ = await scenarios.waiting_messages.run("with_a_crash")
     assert {
@@ -324,21 +347,25 @@ async def test_broken_link_counts_against_the_quorum_of_its_ends() -> None:
     } == {(N1, N3), (N3, N4)}
 
 
+@pytest.mark.slow
 async def test_queue_of_a_busy_link_is_not_reported() -> None:
     assert not any(seen.diagnoses for seen in await scenarios.waiting_messages.run("busy"))
 
 
+@pytest.mark.slow
 async def test_node_that_keeps_dropping_messages_is_not_healthy() -> None:
     before, _, overloaded, after = await scenarios.expired_messages.run("overload")
     overloaded.expect("answers-slow/messages-dropped", N2, "tpstats")
     assert (before.status.fine, overloaded.status.fine, after.status.fine) == (True, False, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", ["one_pause", "long_ago"])
 async def test_past_drops_are_not_reported(variant: str) -> None:
     assert not any(seen.diagnoses for seen in await scenarios.expired_messages.run(variant))
 
 
+@pytest.mark.slow
 async def test_pause_is_an_alarm_only_when_the_failure_detector_would_react() -> None:
     _, short, long = await scenarios.pause.run()
     short.expect("node-silent/member-slow", N4)
@@ -353,6 +380,7 @@ async def test_node_of_another_cluster_has_not_left() -> None:
     assert "owners-disagree/token-maps-differ" not in seen.diagnoses
 
 
+@pytest.mark.slow
 async def test_versions_are_supported_unverified_or_rejected() -> None:
     seen = [await scenarios.version.last(v) for v in scenarios.version.variants]
     old, known, newer_minor, new = seen
@@ -385,6 +413,7 @@ def test_list_settings_are_read_in_both_formats(text: str) -> None:
     assert parse_name_list(text) == ("dc1", "dc2")
 
 
+@pytest.mark.slow
 async def test_what_cannot_be_checked_is_listed() -> None:
     denied, granted = await scenarios.rejected.run("optional")
     assert [check.subject for check in denied.poll.skipped_checks] == [scenarios.HINTS]
@@ -410,6 +439,7 @@ async def test_only_a_rejected_password_is_final(variant: str, kind: str, recove
     assert (after.failure is None) == recovers
 
 
+@pytest.mark.slow
 async def test_only_allowed_requests_reach_the_nodes(cluster: Recorded) -> None:
     await cluster.look(35)
     assert {opcode for opcode, _ in cluster.requests} == {STARTUP, AUTH_RESPONSE, REGISTER, QUERY}
@@ -430,6 +460,7 @@ async def test_only_allowed_requests_reach_the_nodes(cluster: Recorded) -> None:
     assert len(queries) == 4 * (1 + 6 * 35 + 4 * 3)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="needs more loopback addresses")
 @pytest.mark.parametrize("closed", [(), pytest.param(("127.0.9.33",), marks=pytest.mark.slow)])
 async def test_large_cluster_is_verified_with_few_member_lists(
@@ -448,6 +479,7 @@ async def test_large_cluster_is_verified_with_few_member_lists(
     assert [f.nodes for f in result.view.adapter_findings if f.alarm] == [closed] * len(closed)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="needs more loopback addresses")
 async def test_peers_are_read_at_a_separate_tls_port(tmp_path: Path) -> None:
     cluster = LargeCluster(3, 4)
@@ -469,6 +501,7 @@ async def test_peers_are_read_at_a_separate_tls_port(tmp_path: Path) -> None:
     assert sorted(poll.rows) == cluster.hosts
 
 
+@pytest.mark.slow
 async def test_tls_verifies_the_certificate(cluster: Recorded, tmp_path: Path) -> None:
     files = certificate(tmp_path)
     cluster.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -485,6 +518,7 @@ async def test_tls_verifies_the_certificate(cluster: Recorded, tmp_path: Path) -
     assert (await cluster.look()).status.fine
 
 
+@pytest.mark.slow
 async def test_missing_client_certificate_is_a_tls_error(cluster: Recorded, tmp_path: Path) -> None:
     cert, key = certificate(tmp_path)
     cluster.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

@@ -29,6 +29,7 @@ def poll_link(messages, random, *, offset, latency_s=0.01):
     return states
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("latency_s", [0.01, 3.0])
 def test_bursts_and_late_replies_raise_no_alarm(latency_s):
     for seed in range(40):

@@ -39,6 +39,7 @@ async def session(monkeypatch):
         yield Session(monkeypatch, cleanup)
 
 
+@pytest.mark.slow
 async def test_a_node_with_pending_hints_is_behind(session: Session) -> None:
     await start(session, "hints-paused").look(5)
     behind = replicas_in_state(session.observations[-1].poll.evidence, "behind")
@@ -92,6 +93,7 @@ async def test_delivery_of_the_last_hint_file_is_not_healthy(session: Session, h
     assert any(THREAD_POOLS in text for text in status.assumptions) != has_grant
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("period_s", [3, 4, 1_000])
 async def test_status_waits_for_the_next_drops_of_a_node_with_hints(session: Session, period_s):
     cluster = start(session, "hints-paused")
@@ -113,6 +115,7 @@ async def replicate_shop(cluster, factor: int):
     return await cluster.look(2)
 
 
+@pytest.mark.slow
 async def test_raised_replication_needs_a_repair_of_each_new_replica(session: Session) -> None:
     cluster = start(session, "healthy")
     assert (await replicate_shop(cluster, 1)).status.verdict.startswith("Healthy")
@@ -132,6 +135,7 @@ async def test_raised_replication_needs_a_repair_of_each_new_replica(session: Se
     assert (await cluster.look(2)).status.verdict.startswith("Healthy")
 
 
+@pytest.mark.slow
 async def test_lowered_replication_needs_no_repair(session: Session) -> None:
     cluster = start(session, "healthy")
     await replicate_shop(cluster, 3)

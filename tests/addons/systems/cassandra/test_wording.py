@@ -21,6 +21,7 @@ pytestmark = pytest.mark.wording
 GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), scenarios, random_ports=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("section", GOLDEN.sections)
 async def test_messages_match_the_golden_file(section: str) -> None:
     assert await GOLDEN.render(section) == GOLDEN.expected(section)

@@ -28,6 +28,7 @@ async def test_healthy_cluster_is_discovered_from_one_node(
     assert set(ownership_fractions(ring.layout).values()) == {0.75}
 
 
+@pytest.mark.slow
 async def test_each_further_failure_has_a_greater_impact(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -42,6 +43,7 @@ async def test_each_further_failure_has_a_greater_impact(
     assert (seen.finding.clients_served, seen.finding.rings) == (True, ("quiz",))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_second_lost", [True, False])
 async def test_independent_failures_have_their_own_findings(
     cluster: FakeCluster, inspector: Inspector, is_second_lost: bool
@@ -62,6 +64,7 @@ async def test_independent_failures_have_their_own_findings(
     assert (C4 in worst.next_step, C2 in worst.next_step) == (True, False)
 
 
+@pytest.mark.slow
 async def test_single_survivor_reports_the_outage_although_up_is_ok(cluster: FakeCluster) -> None:
     await cluster.kill(C1, C2, C4)
     async with inspecting(cluster.address(C3)) as inspector:
@@ -73,6 +76,7 @@ async def test_single_survivor_reports_the_outage_although_up_is_ok(cluster: Fak
     }
 
 
+@pytest.mark.slow
 async def test_tiny_range_without_a_quorum_is_found(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -95,6 +99,7 @@ async def test_paused_node_is_reported_while_its_peers_are_connected(
     await inspector.finds()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("version", "state"), [("3.3.1", "running"), ("3.2.2", "manual")])
 async def test_split_is_judged_for_each_side(
     cluster: FakeCluster, inspector: Inspector, version: str, state: str
@@ -126,11 +131,13 @@ async def test_database_created_on_both_sides_of_a_split(
     await inspector.finds()
 
 
+@pytest.mark.slow
 async def test_map_that_one_node_lacks(cluster: FakeCluster, inspector: Inspector) -> None:
     cluster.put(shard_map("new", {WHOLE_RING: [C1, C2, C3]}), [C1, C2, C3])
     (await inspector.finds("maps-differ")).expect("owners-disagree/maps-differ", C4, "new")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", [{"by_node": {}}, {"by_range": 7}, {"shard_suffix": [999]}])
 async def test_badly_edited_map(
     cluster: FakeCluster, inspector: Inspector, damage: dict[str, object]
@@ -139,6 +146,7 @@ async def test_badly_edited_map(
     (await inspector.finds("map-invalid")).expect("owners-disagree/map-invalid", "", "edited")
 
 
+@pytest.mark.slow
 async def test_split_reports_the_effect_on_the_larger_side_too(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -150,6 +158,7 @@ async def test_split_reports_the_effect_on_the_larger_side_too(
     assert f"on {C1}, {C2} and {C3}, quorum fails for 12% of database pairs" in finding.cause
 
 
+@pytest.mark.slow
 async def test_member_without_shards_and_cluster_without_databases(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -174,6 +183,7 @@ async def test_missed_updates_are_found_by_the_checkpoints(
     await inspector.finds()
 
 
+@pytest.mark.slow
 async def test_maintenance_mode_counts_against_the_quorum(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -187,6 +197,7 @@ async def test_maintenance_mode_counts_against_the_quorum(
     await inspector.finds("copies-down", "not-in-service")
 
 
+@pytest.mark.slow
 async def test_member_without_a_reachable_address_is_not_down(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -195,6 +206,7 @@ async def test_member_without_a_reachable_address_is_not_down(
     assert [check.nodes for check in seen.poll.skipped_checks] == [(C4,)]
 
 
+@pytest.mark.slow
 async def test_listed_node_that_is_no_member(cluster: FakeCluster) -> None:
     await cluster.replace(C4, C5)
     for node in cluster.nodes.values():
@@ -204,6 +216,7 @@ async def test_listed_node_that_is_no_member(cluster: FakeCluster) -> None:
     assert seen.view.adapter_findings[1].nodes == (C5,)
 
 
+@pytest.mark.slow
 async def test_maps_are_read_again_after_a_node_lost_its_data(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:

@@ -36,6 +36,7 @@ async def assert_not_done(inspector: Inspector, node: NodeId) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_replacement_is_advised_one_step_at_a_time(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -69,6 +70,7 @@ async def test_replacement_is_advised_one_step_at_a_time(
     assert (await inspector.finds()).status.fine
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("documents", "state"), [(7, "done"), (6, "running")])
 async def test_new_inspector_verifies_a_node_in_maintenance_mode(
     cluster: FakeCluster, documents: int, state: str
@@ -81,6 +83,7 @@ async def test_new_inspector_verifies_a_node_in_maintenance_mode(
     assert (LEAVE_MAINTENANCE in next_step(seen)) == (state == "done")
 
 
+@pytest.mark.slow
 async def test_finished_catch_up_reopens_after_a_bulk_write(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -91,6 +94,7 @@ async def test_finished_catch_up_reopens_after_a_bulk_write(
     assert stages(await inspector.advises("wait"), C4) == {CATCH_UP: "running"}
 
 
+@pytest.mark.slow
 async def test_catch_up_ends_although_clients_keep_writing(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -103,6 +107,7 @@ async def test_catch_up_ends_although_clients_keep_writing(
         assert count < 500
 
 
+@pytest.mark.slow
 async def test_returned_node_catches_up_in_stages(
     cluster: FakeCluster, inspector: Inspector, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -122,6 +127,7 @@ async def test_returned_node_catches_up_in_stages(
     await inspector.until(lambda seen: stages(seen, C4) == {CATCH_UP: "done"})
 
 
+@pytest.mark.slow
 async def test_node_without_its_peers_neither_reconnects_nor_catches_up(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -135,6 +141,7 @@ async def test_node_without_its_peers_neither_reconnects_nor_catches_up(
     assert stages(seen, C4) == {RECONNECT: "waiting", CATCH_UP: "waiting"}
 
 
+@pytest.mark.slow
 async def test_catch_up_waits_for_a_peer_that_cannot_be_read(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -144,6 +151,7 @@ async def test_catch_up_waits_for_a_peer_that_cannot_be_read(
     await assert_not_done(inspector, C4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["down", "removed", "beside-empty-copy"])
 async def test_node_with_the_only_copies_is_never_replaced(
     cluster: FakeCluster, inspector: Inspector, fault: str
@@ -170,6 +178,7 @@ async def test_paused_node_is_resumed_and_not_started(
     assert stages(seen, C4) == {RESUME: "manual", CATCH_UP: "waiting"}
 
 
+@pytest.mark.slow
 async def test_hidden_documents_are_recovered_only_while_all_nodes_run(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:

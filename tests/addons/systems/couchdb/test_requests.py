@@ -30,6 +30,7 @@ from tests.api.certificates import certificate
 from tui.engines.registry import EngineError, with_secret_file, without_secrets
 
 
+@pytest.mark.slow
 async def test_only_allowed_get_requests_reach_the_nodes(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -44,6 +45,7 @@ async def test_only_allowed_get_requests_reach_the_nodes(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_ten_thousand_databases_are_judged_with_few_requests(
     cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -76,6 +78,7 @@ async def test_ten_thousand_databases_are_judged_with_few_requests(
             assert not any("_dbs/_changes" in request for request in requests)
 
 
+@pytest.mark.slow
 async def test_node_that_is_slow_to_send_its_maps_is_not_hung(
     cluster: FakeCluster, inspector: Inspector, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -87,6 +90,7 @@ async def test_node_that_is_slow_to_send_its_maps_is_not_hung(
     assert seen.poll.failures == {}
 
 
+@pytest.mark.slow
 async def test_database_option_limits_the_rings_but_not_the_checks(cluster: FakeCluster) -> None:
     cluster.put(shard_map("a/b", {"00000000-ffffffff": [C1, C2, C3]}))
     await cluster.kill(C4)
@@ -95,6 +99,7 @@ async def test_database_option_limits_the_rings_but_not_the_checks(cluster: Fake
     assert [ring.names for ring in seen.view.observed.rings] == [("a/b",)]
 
 
+@pytest.mark.slow
 async def test_unknown_database_is_an_error_until_it_is_created(cluster: FakeCluster) -> None:
     async with inspecting(f"{cluster.address()}?database=qiuz") as inspector:
         seen = await inspector.settled()
@@ -108,6 +113,7 @@ async def test_unknown_option_lists_the_database_option(cluster: FakeCluster) ->
         Inspector(f"{cluster.address()}?databse=quiz", 0)
 
 
+@pytest.mark.slow
 async def test_slow_first_comparison_is_reported_only_when_it_is_late(
     inspector: Inspector, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -149,6 +155,7 @@ async def test_unknown_database_is_a_usage_error(cluster: FakeCluster) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_traffic_excludes_the_logins_of_the_inspector(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
@@ -167,6 +174,7 @@ async def test_missing_user_is_explained(cluster: FakeCluster) -> None:
         assert "couchdb://USER@HOST:PORT" in str((await inspector.poll()).failure)
 
 
+@pytest.mark.slow
 async def test_password_comes_from_a_file_and_never_from_the_address(
     cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -180,6 +188,7 @@ async def test_password_comes_from_a_file_and_never_from_the_address(
         Inspector(cluster.address(user=f"admin:{PASSWORD}"), 0)
 
 
+@pytest.mark.slow
 async def test_password_is_sent_only_to_nodes_with_a_trusted_certificate(tmp_path: Path) -> None:
     cert, key = certificate(tmp_path, hosts=["127.0.0.11"])
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -195,6 +204,7 @@ async def test_password_is_sent_only_to_nodes_with_a_trusted_certificate(tmp_pat
         assert [name for name, node in cluster.nodes.items() if node.requests] == [C1]
 
 
+@pytest.mark.slow
 async def test_each_password_in_the_file_is_tried_once(
     cluster: FakeCluster, tmp_path: Path
 ) -> None:

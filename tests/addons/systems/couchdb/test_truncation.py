@@ -71,6 +71,7 @@ async def failed_node(cluster, inspector):
     return node
 
 
+@pytest.mark.slow
 async def test_file_that_rolls_back_after_a_failed_read_stays_an_alarm(failed_node, inspector):
     failed_node.responses["56/_changes"] = 200, {"results": []}
     failed_node.responses["shards%2F"] = 200, RECORDED["copy"] | {"update_seq": 3}
@@ -78,6 +79,7 @@ async def test_file_that_rolls_back_after_a_failed_read_stays_an_alarm(failed_no
     assert alarms(seen) == ["copy-unreadable"]
 
 
+@pytest.mark.slow
 async def test_transient_failure_is_unverified_for_a_limited_time(failed_node, inspector):
     seen = await inspector.until(lambda _: not inspector.adapter.copies.faults)
     assert [check.nodes for check in seen.poll.skipped_checks] == [(failed_node.name,)]

@@ -86,6 +86,7 @@ def test_call_outside_the_allowlist_cannot_be_encoded(question: RemoteCall) -> N
         encode_call(question, MYSELF, ErlangRef(MYSELF.node, 4, (1, 0, 0)))
 
 
+@pytest.mark.slow
 async def test_node_receives_only_allowed_calls() -> None:
     async with Fake(NAME, plain(NAME, OTHER)).up() as fake, watched(fake) as adapter:
         expected = {
@@ -114,6 +115,7 @@ async def test_probed_node_is_probed_once_more_when_the_schema_lists_it() -> Non
         assert not members.try_add_new_nodes()
 
 
+@pytest.mark.slow
 async def test_already_stopped_node_is_dead_if_mnesia_or_the_address_lists_it() -> None:
     stored, shell, calm = Atom("n3@127.0.0.1"), Atom("shell@127.0.0.1"), plain(NAME)
 
@@ -175,6 +177,7 @@ async def test_rejected_cookie_is_sent_again_only_after_a_restart() -> None:
         assert fake.cookie_attempts == 2
 
 
+@pytest.mark.slow
 async def test_handshake_displaced_by_another_command_is_not_a_wrong_cookie() -> None:
     async with Fake(NAME, plain(NAME)).up() as fake, watched(fake) as adapter:
         fake.name_collisions = 3
@@ -244,6 +247,7 @@ async def test_stuck_node_stays_stuck_when_its_backlog_is_full(
     assert seen == [unreachable, stuck, stuck, unreachable, unreachable]
 
 
+@pytest.mark.slow
 async def test_adapter_picks_another_name_if_its_name_is_taken() -> None:
     fake = Fake(NAME, plain(NAME))
     fake.status = b"alive"
@@ -271,6 +275,7 @@ async def test_unknown_host_is_unreachable(monkeypatch: pytest.MonkeyPatch) -> N
         assert "n1@host.invalid" in output
 
 
+@pytest.mark.slow
 async def test_malformed_node_names_are_not_contacted() -> None:
     async with (
         Fake(NAME, plain(NAME, "no host", "", "@", "x@")).up() as fake,
@@ -297,6 +302,7 @@ async def test_tls_node_is_reported_and_is_not_retried_at_once() -> None:
         assert len(asked) == 1, "it logs each attempt"
 
 
+@pytest.mark.slow
 async def test_ticks_are_answered() -> None:
     async with Fake(NAME, plain(NAME)).up() as fake, watched(fake) as adapter:
         fake.says += [erlang_link.TICK, erlang_link.TICK]
@@ -304,6 +310,7 @@ async def test_ticks_are_answered() -> None:
         assert NodeId(NAME) in (await until(adapter, lambda poll: bool(poll.rows))).rows
 
 
+@pytest.mark.slow
 async def test_stray_signals_are_ignored() -> None:
     exit_signal = b"p" + encode_term((3, MYSELF, MYSELF, Atom("noproc")))
     stray = (
@@ -318,6 +325,7 @@ async def test_stray_signals_are_ignored() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_arbitrary_responses_do_not_break_the_adapter() -> None:
     rng = Random(7)
     pairs: list[Term] = [Atom(NAME), 1]
@@ -369,6 +377,7 @@ def test_invalid_or_missing_cookie_file_is_rejected(text: str, tmp_path: Path) -
         open_adapter(f"erlang://{NAME}?cookie-file={tmp_path / 'none'}", lambda _word: None)
 
 
+@pytest.mark.slow
 async def test_cookie_is_read_from_the_default_location(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -50,6 +50,7 @@ async def test_cookie_is_read_from_a_file_or_stdin(cookie_file: str) -> None:
         assert COOKIE not in out + typed
 
 
+@pytest.mark.slow
 async def test_address_without_a_scheme_suggests_the_full_address() -> None:
     code, _, wrong = await run("status", f"{NAME},n2@127.0.0.1")
     assert code == 2
@@ -83,6 +84,7 @@ async def test_wrong_cookie_error_omits_the_cookie() -> None:
     assert wrong.count("\n") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize(
     ("words", "sentence"),

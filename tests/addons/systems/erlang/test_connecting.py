@@ -91,6 +91,7 @@ def test_port_mappers_of_different_machines_are_kept_apart():
     assert registered_nodes(responses, {"a@h1", "b@h2"}) == {"a@h1", "a@h2", "b@h2"}
 
 
+@pytest.mark.slow
 async def test_node_that_is_listed_under_two_hosts_is_counted_once():
     async with Fake(NAME, plain(NAME)).up() as fake, watched(fake, "n1@localhost", NAME) as adapter:
         poll = await until(adapter, lambda poll: bool(poll.rows))

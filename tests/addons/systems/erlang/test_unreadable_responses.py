@@ -19,6 +19,7 @@ LATER = Opaque(b"\xfe\x01\x02")
 """A term with a tag that no Erlang release uses."""
 
 
+@pytest.mark.slow
 async def test_undecodable_response_does_not_close_the_connection(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -39,6 +40,7 @@ async def test_undecodable_response_does_not_close_the_connection(
         assert (len(fake.callers), fake.hung_up) == (1, 0)
 
 
+@pytest.mark.slow
 async def test_very_many_names_and_groups_are_counted_but_not_listed() -> None:
     calm = plain(NAME)
     counts: dict[str, Term] = {"pg": 100_001, "global_names": COUNTED_MAX}
@@ -87,6 +89,7 @@ async def test_node_without_a_readable_peer_list_is_silent_not_isolated(answer: 
         assert poll.failures == {NAME: "other"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("function", "argument", "answer", "subject"),
     [

@@ -428,6 +428,7 @@ def address_error(address):
     return str(raised.value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_finding(scenario):
     assert finding_texts(scenario) == FINDINGS[scenario]
@@ -455,6 +456,7 @@ def test_address_error(address, tmp_path, monkeypatch):
     assert address_error(address) == ADDRESS_ERRORS[address]
 
 
+@pytest.mark.slow
 async def test_version_of_a_node():
     async with Fake(NAME, plain(NAME)).up() as fake, watched(fake) as adapter:
         poll = await until(adapter, lambda poll: bool(poll.rows))

@@ -105,6 +105,7 @@ async def test_every_alarm_is_reported(
     assert not seen.status.fine
 
 
+@pytest.mark.slow
 async def test_disk_that_became_slow_is_measured_and_recovers(cluster: Recorded) -> None:
     set_syncs(cluster, AT_N2, 9_000, 20)
     first = await observe(cluster)
@@ -166,6 +167,7 @@ async def test_member_list_of_another_cluster_is_ignored() -> None:
         assert await fetch_members(address, None, 0x20) == []
 
 
+@pytest.mark.slow
 async def test_member_that_blocks_tokens_without_a_leader_is_cut_off(
     cluster: Recorded, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -330,6 +332,7 @@ async def test_compaction_advice_restores_writes(tmp_path: Path, server: str) ->
         members.end()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("applied_index", [1, 10_000], ids=["behind", "ahead"])
 @pytest.mark.parametrize("term", [1, 99])
 @pytest.mark.parametrize("has_own_list", [True, False], ids=["forced-cluster", "former-leader"])

@@ -72,6 +72,7 @@ async def test_healthy_cluster_names_its_leader(play: Play) -> None:
     assert set(cluster.asked) <= etcd_member.ALLOWED
 
 
+@pytest.mark.slow
 async def test_dead_leader_is_replaced_and_the_gap_is_reported() -> None:
     _, electing, _, elected = await scenarios.leader_dies.run()
     electing.expect("queries-refused/no-leader", "n2")
@@ -82,6 +83,7 @@ async def test_dead_leader_is_replaced_and_the_gap_is_reported() -> None:
     assert (record.stage("promoted").witness, bool(record.stage("covered").ended)) == (N3, True)
 
 
+@pytest.mark.slow
 async def test_hung_leader_blocks_all_clients_until_it_is_replaced() -> None:
     _, hung, replaced, two_hung = await scenarios.leader_hangs.run()
     hung.expect("queries-refused/leader-hung", "n2", "log of n2")
@@ -92,6 +94,7 @@ async def test_hung_leader_blocks_all_clients_until_it_is_replaced() -> None:
     two_hung.expect("queries-refused/majority-hung", "n1 n2", "kill -CONT", "log of n1 and n2")
 
 
+@pytest.mark.slow
 async def test_silent_leader_that_confirms_reads_blocks_only_its_own_clients(
     play: Play, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -109,6 +112,7 @@ async def test_only_listed_member_that_hangs_is_a_timeout() -> None:
     assert seen.failure.kind == "timeout"
 
 
+@pytest.mark.slow
 async def test_total_outage_with_a_late_member_is_polled_again() -> None:
     seen = await scenarios.all_fail.last()
     assert seen.poll.unsettled
@@ -161,6 +165,7 @@ async def test_database_that_approaches_its_quota_is_a_notice(variant: str, reme
     assert not seen.finding.alarm
 
 
+@pytest.mark.slow
 async def test_leadership_transfer_is_reported_briefly_and_is_no_alarm() -> None:
     _, transferred, later = await scenarios.leadership_transfer.run()
     transferred.expect("leader-changed/new-leader", "n1", "0.25 s")
@@ -173,6 +178,7 @@ async def test_election_that_does_not_end_is_an_alarm() -> None:
     assert not seen.poll.unsettled
 
 
+@pytest.mark.slow
 async def test_member_that_accepts_no_peer_connection_is_alive_and_an_alarm() -> None:
     seen = await scenarios.no_inbound_links.last()
     seen.expect("links-missing/no-inbound-link", "e2", "e1", "e3", "--listen-peer-urls")
@@ -180,6 +186,7 @@ async def test_member_that_accepts_no_peer_connection_is_alive_and_an_alarm() ->
     assert {node.state for node in seen.status.nodes} == {"alive"}
 
 
+@pytest.mark.slow
 async def test_two_unconnected_members_depend_on_the_third() -> None:
     seen = await scenarios.missing_link.last()
     seen.expect("no-spare/depends-on-member", "n2")
@@ -200,6 +207,7 @@ async def test_member_that_waits_for_a_majority_needs_no_start() -> None:
     assert re.findall(r"\d", seen.finding.cause) == ["2", "4", "3"]
 
 
+@pytest.mark.slow
 async def test_reads_are_an_alarm_only_if_they_stay_slow() -> None:
     first, later = await scenarios.slow_reads.run()
     assert (first.status.fine, first.poll.unsettled) == (True, True)
@@ -212,6 +220,7 @@ async def test_added_member_must_be_started_if_the_majority_needs_it() -> None:
     seen.expect("queries-refused/no-majority", "5", "127.0.0.2:2380", must_start="5")
 
 
+@pytest.mark.slow
 async def test_added_member_has_one_row_after_its_start(play: Play) -> None:
     cluster = play("dead")
     for answer in cluster.answers.values():
@@ -224,6 +233,7 @@ async def test_added_member_has_one_row_after_its_start(play: Play) -> None:
     assert "left" not in {event.kind for event in cluster.view.events}
 
 
+@pytest.mark.slow
 async def test_unstarted_voter_has_advice_although_a_vote_is_spare(play: Play) -> None:
     cluster = play("quiet")
     added = '{"ID":"4","name":"n4"},{"ID":"5","peerURLs":["http://127.0.0.2:2380"]}'
@@ -234,6 +244,7 @@ async def test_unstarted_voter_has_advice_although_a_vote_is_spare(play: Play) -
     cluster.observations[-1].expect("member-away/unstarted-voter", "5", "member remove 5")
 
 
+@pytest.mark.slow
 async def test_only_survivor_confirms_the_failures_and_no_dead_member_leads(play: Play) -> None:
     cluster = play("quiet")
     await cluster.look(1)
@@ -248,6 +259,7 @@ async def test_member_that_is_cut_off_rejects_its_clients() -> None:
     (await scenarios.member_cut_off.last()).expect("queries-refused/cut-off", "n3")
 
 
+@pytest.mark.slow
 async def test_member_is_behind_only_if_it_lacks_old_entries() -> None:
     observations = await scenarios.members_fall_behind.run()
     assert not any(seen.status.reasons for seen in observations[:8])
@@ -264,6 +276,7 @@ async def test_alarm_names_the_member_that_raised_it() -> None:
     (await scenarios.corruption_alarm.last()).expect("writes-refused/corrupt", "n3", "CORRUPT")
 
 
+@pytest.mark.slow
 async def test_removed_member_has_left_and_two_members_are_no_alarm() -> None:
     seen = await scenarios.member_removed.last()
     seen.expect("no-spare/two-members", "")
@@ -271,6 +284,7 @@ async def test_removed_member_has_left_and_two_members_are_no_alarm() -> None:
     assert {node.name: node.state for node in seen.status.nodes}[N3] == "left"
 
 
+@pytest.mark.slow
 async def test_listed_members_are_missed_after_a_forced_new_cluster() -> None:
     one_listed, three_listed = await scenarios.forced_new_cluster.run()
     assert one_listed.status.fine
@@ -278,6 +292,7 @@ async def test_listed_members_are_missed_after_a_forced_new_cluster() -> None:
     assert three_listed.finding.impact.count("127.0.0.1:") == 2
 
 
+@pytest.mark.slow
 async def test_unknown_address_is_reported_unless_it_may_be_a_stopped_member() -> None:
     healthy, one_stopped = await scenarios.unknown_address.run()
     (address,) = healthy.poll.silent
@@ -337,6 +352,7 @@ async def test_single_slow_read_does_not_count_as_sustained(
         assert member.read_slowness(now) == (lasts_s * 1_000_000, longest_s * 1_000_000)
 
 
+@pytest.mark.slow
 async def test_without_metrics_only_a_refused_connection_is_a_failure(play: Play) -> None:
     cluster = play("quiet")
     for answer in cluster.answers.values():
@@ -347,6 +363,7 @@ async def test_without_metrics_only_a_refused_connection_is_a_failure(play: Play
     assert (await cluster.look(1)).reasons[0].word == "no-spare"
 
 
+@pytest.mark.slow
 async def test_token_is_cached_and_refetched_when_rejected(
     play: Play, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -428,6 +445,7 @@ def three(tmp_path: Path, server: str) -> Generator[Members]:
 
 
 @pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 @each_server
 async def test_real_cluster_recovers_from_loss_of_leader_and_majority(
@@ -511,6 +529,7 @@ async def test_advice_admits_a_replacement_that_started_as_a_new_cluster(three: 
     assert await asyncio.to_thread(subprocess.check_output, read) == b"value\n"
 
 
+@pytest.mark.slow
 async def test_renewed_password_file_ends_the_rejection_for_all_members(
     play: Play, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

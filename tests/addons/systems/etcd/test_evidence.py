@@ -86,6 +86,7 @@ async def test_rejected_read_is_a_skipped_check(cluster: Recorded) -> None:
     assert "something new" in check.reason
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("address", "index", "revision", "state", "names"),
     [
@@ -106,6 +107,7 @@ async def test_members_are_compared_by_index_and_revision(
     assert seen.status.fine == (state == "current")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("field", "without_n1"), [("AppliedIndex", "safe"), ("Index", "fails")])
 async def test_member_that_has_the_log_counts_for_the_quorum(cluster, field, without_n1) -> None:
     text = cluster.answers[AT_N3][STATUS]
@@ -116,6 +118,7 @@ async def test_member_that_has_the_log_counts_for_the_quorum(cluster, field, wit
     assert predict_outage(seen.view, seen.poll.at, ["n1"]).outcome == without_n1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("stopped", "outcome"), [("n2", "unknown"), ("n1", "fails")])
 async def test_member_without_a_link_to_the_leader_can_follow_the_next(cluster, stopped, outcome):
     part(cluster, AT_N2, AT_N3)
@@ -132,6 +135,7 @@ async def test_learner_is_not_counted_as_serving(cluster: Recorded) -> None:
     assert "2 nodes serve" in (await cluster.look(1)).verdict
 
 
+@pytest.mark.slow
 async def test_token_is_renewed_after_a_change_of_roles(cluster: Recorded, monkeypatch) -> None:
     monkeypatch.setenv("ETCDCTL_USER", "root:secret")
     cluster.token = "first"
@@ -140,6 +144,7 @@ async def test_token_is_renewed_after_a_change_of_roles(cluster: Recorded, monke
     assert (await cluster.look(1)).verified
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_dead_learner_neither_stops_service_nor_helps_an_election(cluster: Recorded) -> None:
     for answers in cluster.answers.values():
@@ -155,6 +160,7 @@ async def test_dead_learner_neither_stops_service_nor_helps_an_election(cluster:
     assert "n3" not in reason.next_step
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("role", "subcode", "severity"),
     [("true", "learner-hung", "warning"), ("false", "member-hung", "critical")],
@@ -172,6 +178,7 @@ async def test_hung_member_affects_clients_only_if_it_is_a_voter(
     assert (reason.subcode, reason.severity) == (subcode, severity)
 
 
+@pytest.mark.slow
 async def test_earlier_election_does_not_explain_the_failure_of_a_follower(cluster) -> None:
     await cluster.look(1)
     elect(cluster, AT_N3, 9)
@@ -181,6 +188,7 @@ async def test_earlier_election_does_not_explain_the_failure_of_a_follower(clust
     assert (await cluster.look(2)).reasons[0].subcode == "member-down"
 
 
+@pytest.mark.slow
 async def test_password_is_renewed_if_only_reads_need_a_login(cluster, monkeypatch, tmp_path):
     monkeypatch.setenv("ETCDCTL_USER", "root")
     monkeypatch.setattr("masterless_addons.systems.etcd.client.READ_RETRY_S", 0)

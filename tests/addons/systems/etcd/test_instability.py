@@ -12,6 +12,8 @@ from masterless_addons.systems.etcd.replies import LEADER_CHANGES_FIGURE, STARTE
 from tests.addons.systems.etcd.recorded import START, Recorded
 from tests.addons.systems.etcd.scenarios import AT_N1, AT_N2, AT_N3, elect, kill, part
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Recorded]:

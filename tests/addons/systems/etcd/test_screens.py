@@ -38,6 +38,7 @@ async def test_picture_yields_its_space_without_a_quorum(case):
     assert is_diagram_worth_showing(seen.scene) == (case == "dead")
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_member_that_starts_after_the_first_poll_was_not_cut_off(monkeypatch):
     cluster = Recorded(monkeypatch, "dead")
@@ -56,6 +57,7 @@ async def test_member_that_starts_after_the_first_poll_was_not_cut_off(monkeypat
     assert "cut off" not in fault_label(scene, scene.view.incidents[0])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_restarted", [False, True])
 async def test_member_that_answers_polls_has_not_stopped(monkeypatch, is_restarted):
     cluster = Recorded(monkeypatch, "quiet")

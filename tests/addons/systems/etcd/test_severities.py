@@ -17,6 +17,7 @@ from tests.addons.systems.severities import golden_severities
 GOLDEN = golden_severities(__file__, scenarios)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("section", GOLDEN.sections)
 async def test_severities_match_the_golden_file(section: str) -> None:
     assert await GOLDEN.render(section) == GOLDEN.expected(section)

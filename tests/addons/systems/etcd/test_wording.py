@@ -27,6 +27,7 @@ pytestmark = pytest.mark.wording
 GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), scenarios, random_ports=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("section", GOLDEN.sections)
 async def test_messages_match_the_golden_file(section: str) -> None:
     assert await GOLDEN.render(section) == GOLDEN.expected(section)
@@ -62,6 +63,7 @@ def test_hint_for_a_masterless_node() -> None:
     )
 
 
+@pytest.mark.slow
 async def test_there_is_no_ring_and_every_label_is_explained() -> None:
     seen = await scenarios.healthy_for_a_while.last()
     scene = Scene(seen.view, seen.poll.at, source="etcd://10.0.0.1:2379", selected=NodeId("n1"))

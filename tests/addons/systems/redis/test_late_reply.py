@@ -44,6 +44,7 @@ def hold_replies(patch: pytest.MonkeyPatch, address: str) -> None:
     patch.setattr(RedisServer, "_execute", execute_late)
 
 
+@pytest.mark.slow
 async def test_late_master_keeps_its_alarm(monkeypatch) -> None:
     cluster = Recorded(monkeypatch, "filled")
     await cluster.look(2)
@@ -60,6 +61,7 @@ async def test_late_master_keeps_its_alarm(monkeypatch) -> None:
     await cluster.adapter.close()
 
 
+@pytest.mark.slow
 async def test_node_is_unverified_when_its_last_reply_is_too_old(monkeypatch) -> None:
     cluster = Recorded(monkeypatch, "filled")
     assert (await cluster.look(2)).verdict.startswith("Healthy")

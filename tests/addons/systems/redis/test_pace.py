@@ -25,6 +25,7 @@ PRECISION_US = 500_000
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["", "out of memory", "killed"])
 async def test_thousand_nodes_get_the_right_verdict_from_few_views(fault: str) -> None:
     async with LargeCluster(1_000) as cluster:

@@ -407,6 +407,7 @@ async def test_unsupported_command_is_sent_once_per_connection(
     assert not any(map(str.isdigit, view.nodes[NodeId(f"r{server.port}")].extras[-1][1])), "no lag"
 
 
+@pytest.mark.slow
 async def test_replication_offsets_are_polled_less_often(monkeypatch: pytest.MonkeyPatch) -> None:
     reschedule(monkeypatch, RedisAdapter, patience_s=5)
     async with Scripted(OWN) as server:
@@ -420,6 +421,7 @@ async def test_replication_offsets_are_polled_less_often(monkeypatch: pytest.Mon
     assert server.orders.count("CLUSTER SHARDS") <= turns
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("listed", [False, True])
 @pytest.mark.parametrize("order", ["AUTH", "CLUSTER NODES", "CLUSTER SHARDS"])
 async def test_endless_reply_fails_with_bounded_memory(order: str, *, listed: bool) -> None:

@@ -140,6 +140,7 @@ NONSENSE = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(NONSENSE)
 def test_malformed_replies_are_ignored(answer: object) -> None:
     assert all(standing.offset >= 0 for standing in parse_shard_offsets(answer).values())

@@ -91,6 +91,7 @@ WORDS = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(st.lists(WORDS, min_size=6, max_size=14), max_size=6))
 def test_malformed_node_lines_still_produce_a_table(rows: list[list[str]]) -> None:
     known = parse_cluster_nodes("\n".join(" ".join(row) for row in rows))
@@ -193,6 +194,7 @@ def test_table_digest_differs_if_one_slot_differs() -> None:
     assert tables[0] == tables[2], "whatever the order of an answer"
 
 
+@pytest.mark.slow
 def test_excess_slot_ranges_are_merged() -> None:
     words = " ".join(["0-16383"] * 60_000)
     lines = [

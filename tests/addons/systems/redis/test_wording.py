@@ -71,6 +71,7 @@ shown, and one that must not be.
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("section", GOLDEN.sections)
 async def test_messages_match_the_golden_file(section: str) -> None:
     assert await GOLDEN.render(section) == GOLDEN.expected(section)
@@ -82,6 +83,7 @@ def test_poll_errors(error: Exception, message: str) -> None:
     assert classify_error(Address("h:1"), error, tls=False, has_responded=False).detail == message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("section", "index", "widths", "shown", "hidden"), HOME_SCREENS)
 async def test_home_screen(
     section: str, index: int, widths: tuple[int, ...], shown: str, hidden: str
@@ -94,6 +96,7 @@ async def test_home_screen(
         assert not hidden or hidden not in screen
 
 
+@pytest.mark.slow
 async def test_no_screen_sounds_healthy_during_an_alarm() -> None:
     for recording in outages.RECORDINGS:
         seen = await outages.recording.last(recording)
@@ -103,6 +106,7 @@ async def test_no_screen_sounds_healthy_during_an_alarm() -> None:
             assert "Nothing is due" not in screens, recording
 
 
+@pytest.mark.slow
 async def test_dashboard_verdict_states_each_death_once() -> None:
     for recording in outages.RECORDINGS:
         seen = await outages.recording.last(recording)
@@ -115,6 +119,7 @@ async def test_overview_forecasts_the_failover_of_a_silent_master() -> None:
     assert "r7803's successor is elected" in "".join(stopped.home(120))
 
 
+@pytest.mark.slow
 async def test_recovery_screen_waits_for_the_right_event() -> None:
     seen = await outages.promoted_replica_dead.last()
     stages = [stage for incident in seen.status.incidents for stage in incident.stages]
@@ -126,6 +131,7 @@ async def test_recovery_screen_waits_for_the_right_event() -> None:
             assert "r7002 to be restarted" not in "".join(recovery.paint(scene, *size).lines())
 
 
+@pytest.mark.slow
 async def test_event_for_the_end_of_a_finding() -> None:
     seen = await outages.replica_rejected_by_master.last("idle")
     assert "Resolved: slots 5461-10922 have one copy left" in [

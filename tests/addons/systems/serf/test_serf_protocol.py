@@ -220,6 +220,7 @@ def fuzz(seed: int, count: int) -> tuple[int, int]:
     return fine, count - fine
 
 
+@pytest.mark.slow
 def test_fuzzed_input_does_not_crash_the_decoder() -> None:
     fine, nonsense = fuzz(1, 5_000)
     assert fine > 100, "nothing was tried beyond the first byte"
@@ -227,6 +228,7 @@ def test_fuzzed_input_does_not_crash_the_decoder() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_fuzzed_input_does_not_crash_the_decoder_in_a_long_run() -> None:
     fine, nonsense = fuzz(2, 100_000)
     assert fine + nonsense == 100_000

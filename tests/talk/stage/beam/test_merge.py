@@ -14,6 +14,8 @@ from talk.stage.beam.slides import BeamSlideController
 from talk.stage.painting import paint_slide
 from tests.talk.pictures.slide_steps import body_text, deck_at, steps_of
 
+pytestmark = pytest.mark.slow
+
 MERGE = "After a netsplit, merge"
 
 

@@ -200,6 +200,7 @@ async def test_recorded_run_is_used_and_labelled_without_elixir(
     await absent.stop()
 
 
+@pytest.mark.slow
 async def test_nodes_that_do_not_start_are_replaced_by_the_recorded_run(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

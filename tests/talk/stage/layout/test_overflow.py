@@ -39,6 +39,7 @@ def test_content_that_fits_has_no_warning(text: str) -> None:
     assert messages(text) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "line", "what"),
     [

@@ -64,6 +64,7 @@ def test_every_number_of_body_rows_has_a_height() -> None:
     assert all(body_box(80, screen_height_for(rows)).height == rows for rows in range(60))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [40, 80, 119, 120, 200])
 @pytest.mark.parametrize("height", [24, 36])
 def test_clicks_reach_every_tab_and_the_open_one_is_named(width: int, height: int) -> None:
@@ -80,6 +81,7 @@ def test_clicks_reach_every_tab_and_the_open_one_is_named(width: int, height: in
     assert reached == set(TAB_DIGITS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(110, 24), *SIZES[1:]])
 def test_source_architecture_and_filter_are_shown(size: tuple[int, int]) -> None:
     view, now = SCENARIOS["one-master"]()
@@ -89,6 +91,7 @@ def test_source_architecture_and_filter_are_shown(size: tuple[int, int]) -> None
     assert all(part in text for part in ("10.0.0.1:7001 +1", "failover", "/n3", "LIVE"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scenario", "state"),
     [
@@ -103,6 +106,7 @@ def test_the_state_follows_from_the_findings(scenario: str, state: str) -> None:
     assert cluster_state(*SCENARIOS[scenario]()) == state
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", SCENARIOS)
 @pytest.mark.wording
 def test_the_verdict_fits_and_has_few_figures(scenario: str) -> None:
@@ -147,6 +151,7 @@ def test_slow_replay_is_labelled(size: tuple[int, int]) -> None:
     assert "SLOW" not in text("2×")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(1, 1), (5, 4), (40, 12), *SIZES])
 def test_the_help_and_the_start_screen_paint_at_any_size(size: tuple[int, int]) -> None:
     scene = Scene(view_at(QUIET), QUIET, can_inject_faults=True)
@@ -184,6 +189,7 @@ def test_labels_never_displace_the_fifth_tab_at_80_columns(
     assert target_at(frame, row.index("…"), 0) == Button("events")
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_the_verdict_of_a_sampled_cluster_counts_sampled_peers() -> None:
     view = view_at(SUSPECTED)

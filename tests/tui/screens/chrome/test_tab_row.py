@@ -12,6 +12,7 @@ from tui.screens.chrome.painter import paint_tab_row
 from tui.screens.chrome.tabs import BAR
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"frozen": True}, {"simulated_nodes": True}])
 def test_open_tab_never_touches_the_text_after_it(changes: dict[str, bool]) -> None:
     scene = replace(scene_at(QUIET), **changes)

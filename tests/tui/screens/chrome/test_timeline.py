@@ -73,6 +73,7 @@ def test_timeline_matches_golden_file(name: str, width: int, height: int) -> Non
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("width", [80, 120])
 def test_header_and_footer_indicate_playback(width: int) -> None:
     for name, moves in PRESSED.items():
@@ -123,6 +124,7 @@ def crowd() -> Scene:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.parametrize("name", WORLDS)
 @pytest.mark.wording
@@ -156,6 +158,7 @@ def test_simulation_is_never_labelled_live_and_can_pause_unless_rewinding(width:
         )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WORLDS)
 @pytest.mark.wording
 def test_the_indicator_never_covers_the_open_tab(name: str) -> None:

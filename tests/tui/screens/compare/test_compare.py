@@ -216,6 +216,7 @@ def test_the_conclusion_names_an_outage() -> None:
     assert "outage" not in conclusion_of(row("masterless"), "pause-master")[0][0]
 
 
+@pytest.mark.slow
 def test_no_size_raises() -> None:
     for compare in (CompareState(), HALF, WHOLE):
         for width in (1, 20, 26, 60, 160):
@@ -262,6 +263,7 @@ def test_faults_are_not_offered_where_no_node_can_be_chosen() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 async def test_worker_process_reports_a_comparison_row_by_row() -> None:
     updates: list[Comparison] = []
     whole = await compare_player.run_comparison("kill-one", 1, updates.append)

@@ -35,6 +35,7 @@ def shown(scene: Scene, size: tuple[int, int] = LARGE) -> str:
     return text[text.index("╭") :]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("size", [LARGE, SMALL, LOW])
 def test_each_step_adds_one_design(size: tuple[int, int]) -> None:
@@ -44,6 +45,7 @@ def test_each_step_adds_one_design(size: tuple[int, int]) -> None:
         assert text.count("read: eggs (stale)") == count - 1
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("size", [LARGE, SMALL, LOW])
 def test_choice_replaces_the_definitions(size: tuple[int, int]) -> None:
@@ -56,6 +58,7 @@ def test_choice_replaces_the_definitions(size: tuple[int, int]) -> None:
     assert re.search("masterless +gives up consistency", after)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_design_without_a_result_says_why() -> None:
     failed = shown(scene_without_result("the worker crashed"))
@@ -63,16 +66,19 @@ def test_design_without_a_result_says_why() -> None:
     assert (failed.count("the worker crashed"), failed.count("Simulating")) == (3, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_narrow_window_keeps_the_whole_result_of_the_latest_design() -> None:
     assert re.search(r"(?s)masterless .*jam KEPT", shown(scene_with(ALL_DESIGNS), (60, 20)))
 
 
+@pytest.mark.slow
 def test_designs_are_painted_at_any_size() -> None:
     assert_paints_at_any_size("compare", scene_with(ALL_DESIGNS))
     assert_paints_at_any_size("compare", scene_without_result("it crashed"))
 
 
+@pytest.mark.slow
 def test_sides_follow_the_elected_master() -> None:
     plan = retarget_plan_to_master(plan_fault_schedule("split-2-3", 1), NodeId("n4"))
     assert plan.sides == (("n4", "n2"), ("n1", "n3", "n5"))

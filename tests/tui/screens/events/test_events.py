@@ -131,6 +131,7 @@ def stages_by_kind(scene: Scene) -> dict[tuple[str, str], tuple[str, str]]:
     }
 
 
+@pytest.mark.slow
 def test_overlapping_incidents_are_listed_one_after_the_other() -> None:
     cluster = SimulatedCluster().run("pause n2", 1, "kill n4", 4, "resume n2", 1)
     scene = cluster.scene
@@ -140,6 +141,7 @@ def test_overlapping_incidents_are_listed_one_after_the_other() -> None:
     assert len({(group.incident, group.stage) for group in groups}) == len(groups)
 
 
+@pytest.mark.slow
 def test_stages_are_in_the_order_of_the_strip_even_if_a_hint_precedes_the_suspicion() -> None:
     scene = SimulatedCluster(answers_per_s=40, partitions=8).run("kill n4", 1).scene
     groups = [g for g in group_by_stage(scene, merged_event_rows(scene)) if g.stage]
@@ -147,6 +149,7 @@ def test_stages_are_in_the_order_of_the_strip_even_if_a_hint_precedes_the_suspic
     assert groups[3].rows[0].at < groups[1].rows[0].at
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "steps",
     [
@@ -163,6 +166,7 @@ def test_each_injected_fault_belongs_to_an_incident(steps: tuple) -> None:
     assert None not in owners
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["lose 40%", "slow n3 1500ms"])
 def test_repeated_suspicions_of_running_nodes_are_one_row(fault: str) -> None:
     scene = SimulatedCluster(partitions=8, profile="interactive").run(fault, 8).scene
@@ -172,6 +176,7 @@ def test_repeated_suspicions_of_running_nodes_are_one_row(fault: str) -> None:
     assert [kind for kind in listed if kind in SUSPICION_KINDS] == ["suspect"]
 
 
+@pytest.mark.slow
 def test_the_collapsed_rows_of_a_stage_are_in_the_order_of_their_times() -> None:
     scene = SimulatedCluster().run("split n1,n2", 4, "heal", 3).scene
     groups = group_by_stage(scene, merged_event_rows(scene))
@@ -180,6 +185,7 @@ def test_the_collapsed_rows_of_a_stage_are_in_the_order_of_their_times() -> None
         assert times == sorted(times), group.stage
 
 
+@pytest.mark.slow
 def test_rows_stand_under_the_stages_of_their_own_incident() -> None:
     cluster = SimulatedCluster(answers_per_s=10).run("pause n2", 4, "kill n4", 3, "start n4", 2)
     stages = stages_by_kind(cluster.scene)
@@ -199,6 +205,7 @@ def test_scrolled_rows_keep_their_heading() -> None:
     assert re.match(r"│  [✓▸] [A-Z].*───", lines[3])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("architecture", "steps"),
     [
@@ -232,6 +239,7 @@ def test_the_sides_of_a_split_suspect_each_other() -> None:
     assert "were suspected" not in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("height", [12, 50])
 def test_every_heading_has_a_row_at_every_scroll_position(height: int) -> None:
     scene = SimulatedCluster(partitions=8).run("kill n4", 2, "start n4", 3).scene
@@ -249,6 +257,7 @@ def test_only_the_search_lists_fencing_tokens() -> None:
     assert fenced.text in text(replace(scene, filter="token"), 120)
 
 
+@pytest.mark.slow
 def test_a_healed_split_lists_no_further_suspicion() -> None:
     cluster = SimulatedCluster(partitions=8).run("split n1,n2", 5)
     healed_at = cluster.now

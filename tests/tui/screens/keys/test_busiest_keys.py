@@ -20,6 +20,8 @@ from tui.status.details.key_detail import KEY_TARGET
 from tui.status.stories.story import TraceFilter, build_trace, trace_roots
 from tui.status.stories.trace_index import TraceIndex
 
+pytestmark = pytest.mark.slow
+
 LONG_KEY = f"session/eu-west-1/customer/{42:080}"
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from cluster.config import SECOND
 from cluster.sim.interactive.commands import ObserveKey, Setup
 from cluster.sim.interactive.manual_requests import ManualRequest
@@ -21,6 +23,7 @@ from tui.view.key_inspection import KeyInspection
 from tui.view.model import ClusterView
 
 
+@pytest.mark.slow
 def test_every_tab_doubles_a_backslash_once() -> None:
     key, session = r"a\xff", WatchSession(Setup(3, 5, rooms=0, answers_per_s=0))
     facts = play(session, START + 5 * SECOND)

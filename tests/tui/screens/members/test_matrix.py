@@ -54,6 +54,7 @@ def test_matrix_matches_golden_file(moment: str, width: int, height: int) -> Non
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [40, 60, 80, 100, 120, 200])
 @pytest.mark.parametrize("height", [8, 12, 24, 36, 60])
 def test_matrix_paints_at_any_size(width: int, height: int) -> None:
@@ -72,6 +73,7 @@ def crowd(count: int) -> Scene:
     return Scene(fold(ClusterView(), teller.sorted()), START + 3 * SECOND)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [1, 2, 12, 40])
 def test_matrix_paints_any_number_of_nodes(count: int) -> None:
     scene = crowd(count)
@@ -169,6 +171,7 @@ def test_every_symbol_has_an_ascii_form() -> None:
     assert not {c for row in frame.chars for c in row if c != "?" and ascii_only(c) == "?"}
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_nodes_share_cells_only_if_tiles_do_not_fit() -> None:
     assert "1 node per column, 5 views per row" in text(paint(crowd(30), 80, 24))
@@ -185,6 +188,7 @@ def test_a_disagreement_in_a_split_is_named_after_the_split() -> None:
     assert "are cut off" not in shown
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [3, 5, 9, 15, 30])
 def test_table_has_the_figures_of_any_selected_node_on_a_small_screen(count: int) -> None:
     scene = crowd(count)
@@ -199,6 +203,7 @@ def test_the_table_does_not_repeat_the_matrix() -> None:
     assert [row.count("●") + row.count("✕") for row in rows] == [1] * 5
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_nodes_that_decide_by_themselves_are_not_drawn_as_a_tree() -> None:
     scene = SimulatedCluster().run("kill n4", 3).scene

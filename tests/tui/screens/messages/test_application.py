@@ -166,6 +166,7 @@ def test_an_inspected_cluster_shows_both_duplicates_without_any_message() -> Non
     assert [text[0] for text in name_counts(app.scene()).values()] == ["1", "2", "1"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(40, 10), (60, 16), (80, 24), (100, 30), (200, 55)])
 def test_long_and_wide_text_stays_inside_every_size(size: tuple[int, int]) -> None:
     app = ObservedApplication()

@@ -63,6 +63,7 @@ def test_diagram_matches_golden_file(moment: str, width: int, height: int) -> No
     assert_golden_body(f"flow-{moment}-{width}x{height}", paint(MOMENTS[moment](), width, height))
 
 
+@pytest.mark.slow
 @given(
     st.integers(1, 220),
     st.integers(1, 70),
@@ -236,6 +237,7 @@ def is_told(step: TraceStep) -> bool:
     return isinstance(news, MemberChanged) and news.reporter not in ("", step.fact.node)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_replica_without_traced_messages_is_still_drawn() -> None:
     facts, now = told()

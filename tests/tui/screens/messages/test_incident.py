@@ -14,6 +14,8 @@ from tui.screens.messages.story_pictures import picture_entries
 from tui.status.stories.story_list import BACKGROUND, trace_list_entries
 from tui.status.stories.trace_index import TraceIndex
 
+pytestmark = pytest.mark.slow
+
 CUT_OFF_N1 = ("cut n1 n2", "cut n1 n3", "cut n1 n4", "cut n1 n5")
 
 

@@ -89,6 +89,7 @@ def test_write_has_the_same_labels_on_both_tabs(screen: ScreenName) -> None:
     assert not re.search(r"\bcopy\b|after the result|\bok\b", text)
 
 
+@pytest.mark.slow
 def test_step_mode_has_the_labels_of_the_tabs() -> None:
     cluster = Cluster()
     cluster.request(KeyOperation("put", "cart", "tea", N2))
@@ -109,6 +110,7 @@ def test_only_the_dashboards_own_read_shows_a_value(screen: ScreenName) -> None:
     assert "got milk" not in text_of(screen, other_read)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), [(80, 24), (120, 36)])
 def test_arrow_keys_reach_the_pictures_of_the_latest_incident(width: int, height: int) -> None:
     scene, selection, titles = after_a_kill(), Selection(screen="messages"), set()
@@ -119,6 +121,7 @@ def test_arrow_keys_reach_the_pictures_of_the_latest_incident(width: int, height
     assert titles >= {"Rejoin", "Converged"}
 
 
+@pytest.mark.slow
 def test_click_opens_a_picture_and_escape_closes_it() -> None:
     scene = after_a_kill()
     target = f"{STORY_TARGET}{scene.view.incidents[0].began} back"

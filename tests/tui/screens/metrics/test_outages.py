@@ -19,6 +19,8 @@ from tui.screens.metrics.plot_contents import build_charts
 from tui.screens.metrics.screen import paint
 from tui.view.model import TimelineMark
 
+pytestmark = pytest.mark.slow
+
 SIZES = [(80, 24), (120, 36), (200, 55)]
 
 

@@ -70,6 +70,7 @@ from tui.view.trace import FAMILIES, message_counts_by_family
 MOMENTS = {"quiet": QUIET, "dead": DEAD, "recovered": RECOVERED}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), [(120, 36), (80, 24)])
 @pytest.mark.parametrize("moment", MOMENTS)
 @pytest.mark.wording
@@ -102,6 +103,7 @@ def test_ascii_plots_match_golden_file() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @given(
     st.integers(1, 220),
     st.integers(1, 70),
@@ -167,6 +169,7 @@ def test_bucket_error_is_at_most_one_sixteenth(us: int) -> None:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_missing_histograms_are_not_reported_as_no_requests() -> None:
     view = view_at(QUIET)
@@ -191,6 +194,7 @@ def test_curves_stay_unchanged_until_the_next_slot_completes() -> None:
     assert len(pictures) == 1
 
 
+@pytest.mark.slow
 def test_throughput_uses_client_counts_and_falls_back_to_node_counts() -> None:
     view = view_at(RECOVERED)
     saved, failed = throughput_curves(view, RECOVERED, complete_slots(RECOVERED))
@@ -218,6 +222,7 @@ def test_every_kind_of_message_belongs_to_exactly_one_family() -> None:
 # --- rendering -----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @given(st.floats(0, 1), st.integers(4, 60), st.integers(4, 160))
 def test_constant_series_is_drawn_on_the_row_of_its_value(
     share: float, rows: int, width: int
@@ -259,6 +264,7 @@ def test_linear_ticks_fall_exactly_on_rows(peak: float, rows: int) -> None:
         assert row == pytest.approx(round(row))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("height", range(14, 44, 3))
 def test_latency_ticks_are_evenly_spaced(height: int) -> None:
     rows = enumerate(paint(scene_at(DEAD), 160, height).lines())

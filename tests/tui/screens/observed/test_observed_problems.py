@@ -242,6 +242,7 @@ def test_addresses_are_shortened_to_whole_octets_and_are_not_figures() -> None:
     assert FIGURE.findall("3 ranges fail: 10.0.0.11 is down") == ["3"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(80, 24), (120, 36)])
 def test_no_screen_shows_placeholders_or_masterless_terms(size: tuple[int, int]) -> None:
     cluster = polled(down={D})

@@ -71,6 +71,7 @@ def text(
     return "\n".join(" ".join(line.split()) for line in lines)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(80, 24), (120, 36), (200, 55)])
 def test_each_tab_shows_its_part_of_a_failure(size: tuple[int, int]) -> None:
     cluster = failing()
@@ -87,6 +88,7 @@ def test_each_tab_shows_its_part_of_a_failure(size: tuple[int, int]) -> None:
         assert all(part in shown for part in parts), shown
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [4, 30])
 def test_every_screen_can_be_painted_at_any_size(count: int) -> None:
     cluster = failing(tuple(NodeId(f"webshop-{n}@fd00:0:1a2b::{n}") for n in range(count)))
@@ -223,6 +225,7 @@ def test_a_command_is_shown_completely_or_not_at_all(size: tuple[int, int]) -> N
     assert finding.next_step in printed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(80, 24), (120, 36)])
 def test_wide_node_names_are_kept_and_stay_inside_their_panels(size: tuple[int, int]) -> None:
     names = tuple(NodeId(f"{city}の店@10.0.0.1") for city in ("東京", "大阪", "京都", "札幌"))

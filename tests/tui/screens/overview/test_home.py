@@ -53,6 +53,7 @@ def test_panels_cover_the_body_without_overlapping():
                 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.parametrize("moment", ["quiet", "dead", "split", "back"])
 def test_no_panel_draws_over_the_side_of_a_border(moment, width, height):

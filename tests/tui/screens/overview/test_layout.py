@@ -31,7 +31,7 @@ from tui.screens.overview.screen import arrange_panels
 from tui.screens.overview.stage_panel import paint_stage_picture
 from tui.status.details.incident_stages import incident_stages
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 SIZES = [(80, 24), (120, 36)]
 RECOVERY_BOXES = [Box(2, 1, 76, 14), Box(2, 1, 78, 12)]

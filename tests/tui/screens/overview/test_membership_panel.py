@@ -97,6 +97,7 @@ def test_click_selects_the_node_and_its_figures_lead_to_their_tabs():
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [NARROW, WIDE])
 def test_large_cluster_lists_problem_nodes_first(forty_nodes, size):
     assert "n40 ◐" in draw(forty_nodes, size).lines()[1]
@@ -116,6 +117,7 @@ def test_lost_write_is_never_hidden(size):
     assert {"3", "2,700"} <= set(legend.split())
 
 
+@pytest.mark.slow
 def test_two_masters_at_once_are_drawn_as_full_blocks():
     frame = draw(scene_at(KILLED + 3 * SECOND, two_masters))
     names = ("n1", "n2", "n3", "n4", "n5")
@@ -136,6 +138,7 @@ def test_history_of_a_young_cluster_fills_its_column():
     assert "╌╌╌" not in row_of(draw(scene_at(START + 6 * SECOND)), "n2")
 
 
+@pytest.mark.slow
 def test_right_border_survives_at_every_width():
     for scene in (scene_at(DEAD), scene_at(KILLED + 3 * SECOND, two_masters)):
         for width in range(30, 130, 3):

@@ -19,6 +19,8 @@ from tui.screens.panels.event_list import merged_event_rows
 from tui.status.health.findings import assess_health
 from tui.view.model import ClusterView
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_dead_node_leads_again_after_a_later_result_until_it_is_forgotten() -> None:
     cluster = SimulatedCluster(partitions=8).run("kill n1", 12, "kill n2", 2, "start n2", 7)

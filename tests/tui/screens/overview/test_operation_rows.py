@@ -9,6 +9,8 @@ from tests.tui.truth.picture_checks import marks_of
 from tests.tui.truth.walk_checks import drawn_stop
 from tui.screens.overview.step_rows import BLANK
 
+pytestmark = pytest.mark.slow
+
 
 def demo(**options) -> SimulatedCluster:
     return SimulatedCluster(profile="interactive", partitions=8, rotate_writes=True, **options)

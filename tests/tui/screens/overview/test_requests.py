@@ -47,6 +47,7 @@ def text_of(scene: Scene, size: tuple[int, int]) -> str:
     return "\n".join(paint(scene, *size).lines())
 
 
+@pytest.mark.slow
 def test_dead_node_leaves_four_views_a_hinted_write_and_the_steps() -> None:
     scene = InspectedCluster().run("kill n3", 8).scene
     drawn = story_of(scene).drawn
@@ -62,6 +63,7 @@ def test_dead_node_leaves_four_views_a_hinted_write_and_the_steps() -> None:
         assert ("forget" in text) == (size == (120, 36))
 
 
+@pytest.mark.slow
 def test_late_observer_without_traffic_sees_the_latest_stage() -> None:
     observer = LateObserver(Schedule([("kill", "n3"), ("kill", "n2"), 30], nodes=4))
     scene = Scene(observer.dashboard(1), observer.now)
@@ -88,6 +90,7 @@ def test_long_names_stay_distinct_and_cover_nothing(names: tuple[str, ...]) -> N
         assert [*drawing.covered, *misplaced_labels(drawing)] == []
 
 
+@pytest.mark.slow
 def test_message_to_an_unreadable_node_is_unknown_and_not_lost() -> None:
     cluster = InspectedCluster(unreadable="n3", nodes=3).run(3)
     story = story_of(cluster.scene)
@@ -100,6 +103,7 @@ def test_message_to_an_unreadable_node_is_unknown_and_not_lost() -> None:
     assert "├ 4 Messages" in text
 
 
+@pytest.mark.slow
 def test_copy_of_an_unreadable_node_is_on_its_own_lifeline_and_in_order() -> None:
     cluster = InspectedCluster(unreadable="n3", nodes=3)
     cluster.send(ManualRequest(1, "put", NodeId("n1"), b"cart", b"tea", w=3))
@@ -113,6 +117,7 @@ def test_copy_of_an_unreadable_node_is_on_its_own_lifeline_and_in_order() -> Non
     assert tuple(holders) == story.drawn.result.replicas
 
 
+@pytest.mark.slow
 def test_hint_is_drawn_as_a_hint_although_an_old_node_does_not_report_it() -> None:
     class OldCluster(SimulatedCluster):
         def observed(self, fact: Fact) -> Fact | None:
@@ -121,6 +126,7 @@ def test_hint_is_drawn_as_a_hint_although_an_old_node_does_not_report_it() -> No
     assert "hint tea" in text_of(OldCluster().run("kill n4", 5).scene, (120, 36))
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_step_never_appears_without_its_warning_and_the_sheet_has_both() -> None:
     observer = LateObserver(Schedule([("pause", "n1"), 5], nodes=3, architecture="failover"))
@@ -134,6 +140,7 @@ def test_step_never_appears_without_its_warning_and_the_sheet_has_both() -> None
         assert all(step in words for step in operator_advice(scene.view, scene.now))
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_diagnosis_continues_a_notice_with_its_detail() -> None:
     scene = InspectedCluster(partitions=8).run("kill n4", 25).scene
@@ -142,6 +149,7 @@ def test_diagnosis_continues_a_notice_with_its_detail() -> None:
     assert any("), and 6 replicas of n4" in line for line in frame.lines()[2:])
 
 
+@pytest.mark.slow
 async def test_key_opens_scrolls_and_closes_the_diagnosis() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(40, 12)) as pilot:
@@ -153,6 +161,7 @@ async def test_key_opens_scrolls_and_closes_the_diagnosis() -> None:
         await see(pilot, lambda: "Diagnosis" not in shown(app))
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_writes_keep_their_first_row_and_a_forward_is_explained() -> None:
     cluster = SimulatedCluster(rotate_writes=True)
@@ -167,6 +176,7 @@ def test_writes_keep_their_first_row_and_a_forward_is_explained() -> None:
         assert "n2 stores no replica" in text_of(forwarded, size)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_fault_after_the_users_write_has_a_write_and_an_offer() -> None:
     def write() -> None:
@@ -190,6 +200,7 @@ def test_key_that_was_cut_after_a_slash_is_not_reduced_to_punctuation() -> None:
     assert operation_label_variants("put", "eu/customers/…") == ("put eu/customers/…", "put")
 
 
+@pytest.mark.slow
 def test_event_about_two_dead_nodes_belongs_to_both_incidents() -> None:
     observer = LateObserver(Schedule([("kill", "n2"), ("kill", "n5"), 3]))
     scene = Scene(observer.dashboard(), observer.now)
@@ -199,6 +210,7 @@ def test_event_about_two_dead_nodes_belongs_to_both_incidents() -> None:
         assert {"suspect", "dead"} <= {row.kind for row in rows}
 
 
+@pytest.mark.slow
 def test_banner_counts_the_nodes_whose_names_leave_no_room() -> None:
     cluster = InspectedCluster(tuple(f"orders-kv-production-euw1-0{n}" for n in range(1, 6)))
     cluster.run("kill n2", "kill n3", "kill n4", 4, "start n2", "start n3", "start n4")

@@ -102,12 +102,14 @@ def sequence_faults(schedule: Schedule, size: tuple[int, int]) -> list[str]:
     ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [(80, 24), (120, 36)])
 @pytest.mark.parametrize("name", FIXED)
 def test_nothing_returns_or_moves_without_a_cause(name: str, size: tuple[int, int]) -> None:
     assert sequence_faults(FIXED[name], size) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", list(dict.fromkeys((11, 17, *range(60)))))
 def test_nothing_returns_or_moves_under_overlapping_faults(seed: int) -> None:
     schedule = draw_schedule(seed)

@@ -20,6 +20,7 @@ NUMBER_START = re.compile(r"(?<![\w.-])\d")
 """Matches the first digit of a number that is not part of a name."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [TEXT_MAX, SHORT_MAX, 30])
 @pytest.mark.parametrize("at", MOMENTS)
 def test_every_number_of_a_verdict_is_a_link(at: int, width: int) -> None:

@@ -24,12 +24,14 @@ def scene_after(facts):
     return Scene(view, view.at)
 
 
+@pytest.mark.slow
 def test_check_fails_while_no_master_serves_although_all_replicas_are_up():
     scene = scene_after(mastered.majority_death())
     assert [claim.mark for claim in check_guarantees(scene)].count("no") == 1
     assert cluster_state(scene.view, scene.now) == "UNAVAILABLE"
 
 
+@pytest.mark.slow
 def test_clean_sample_does_not_hide_discarded_writes():
     scene = scene_after(mastered.two_masters())
     load = WorkloadCounted(900, 0, 0, 0, 200, 1_000_000, 10, 10)
@@ -37,6 +39,7 @@ def test_clean_sample_does_not_hide_discarded_writes():
     assert NO_WRITE_LOST not in "".join(paint_screen("recovery", scene, 120, 36).lines())
 
 
+@pytest.mark.slow
 def test_cluster_with_a_master_announces_no_ring_change():
     scene = scene_after(mastered.majority_death())
     assert all(forecast.stage != "rebuilt" for forecast in upcoming_events(scene))

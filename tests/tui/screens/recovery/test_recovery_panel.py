@@ -147,6 +147,7 @@ def test_figures_of_neighbouring_stages_stay_apart() -> None:
         assert all(figures[x - 1 : x + 2] == "   " for x in borders), figures
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("previous", ["n1", "n4"])
 def test_a_split_shows_the_failover_on_either_side(previous: str) -> None:
     """Test both cases: the previous master is in the minority with n1 and n2, or it is on the
@@ -173,6 +174,7 @@ def test_a_narrow_strip_omits_stages_instead_of_renaming_them(width: int) -> Non
     assert chips(scene_at(DEAD), width)[3].startswith("▸")
 
 
+@pytest.mark.slow
 def test_a_kill_is_reported_before_any_node_has_noticed_it() -> None:
     view = replace(scene_at(KILLED + 200_000).view, incidents=())
     lines = panel(Scene(view, KILLED + 200_000, can_inject_faults=True))

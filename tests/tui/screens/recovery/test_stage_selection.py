@@ -52,6 +52,7 @@ def test_without_a_selection_the_tab_follows_the_running_stage() -> None:
     assert drawn(scene_at(RECOVERED)) == "one view"
 
 
+@pytest.mark.slow
 def test_the_tab_draws_an_election_and_not_the_convergence_that_waits_for_it() -> None:
     cluster = SimulatedCluster(architecture="failover").run("kill n1")
     cluster.advance(50 * MS)

@@ -26,6 +26,7 @@ def overview(scene: Scene, width: int, height: int) -> str:
     return "\n".join(paint_screen("overview", scene, width, height).lines())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("second_fault", ["", "pause n4"])
 def test_countdown_of_a_removal_appears_once(second_fault: str) -> None:
     cluster = InspectedCluster().run("kill n3", 3)
@@ -38,6 +39,7 @@ def test_countdown_of_a_removal_appears_once(second_fault: str) -> None:
             assert text.lower().count(removal.when) == 1, text
 
 
+@pytest.mark.slow
 def test_anti_entropy_under_lan_takes_the_stated_time() -> None:
     steps = [("kill", "n1"), 10, ("start", "n1"), 10]  # The peers of n1 have the longer interval.
     observer = LateObserver(Schedule(steps, nodes=3, config=LAN))

@@ -164,6 +164,7 @@ def test_compared_key_is_listed_with_the_followed_key(size: tuple[int, int]) -> 
     assert listed(frame).keys() == {CAT, partition_of(b"dog", 64)}
 
 
+@pytest.mark.slow
 @given(
     st.integers(1, 90),
     st.integers(1, 50),

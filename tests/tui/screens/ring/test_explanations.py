@@ -16,7 +16,7 @@ from tui.scene import ON_STAGE, Scene
 from tui.screens.registry import paint_screen
 from tui.view.model import ClusterView
 
-pytestmark = pytest.mark.wording
+pytestmark = [pytest.mark.wording, pytest.mark.slow]
 
 SIZES = (80, 24), (120, 36)
 RULE, OFFER, RESULT, POINTER = "Rendezvous", "Press →", "modulo placement", "Press 2"

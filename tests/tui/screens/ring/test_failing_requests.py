@@ -14,6 +14,7 @@ SYSTEMS = ("redis", "etcd", "cassandra", "couchdb", "rabbitmq")
 QUICK = ("rabbitmq/alarms", "redis/master_rejects_writes/aof")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [

@@ -21,6 +21,8 @@ from tui.screens.registry import paint_screen
 from tui.screens.ring.band_panel import paint_band_panel
 from tui.status.state.placement import hash_position_text
 
+pytestmark = pytest.mark.slow
+
 KEYS = [f"key{number}" for number in range(60)]
 PANEL_SIZES = (24, 15), (38, 22)
 """The sizes of the Overview's Ring panel at 80x24 and at 120x36."""

@@ -20,6 +20,7 @@ def green_partitions(scene: Scene) -> set[int]:
     return {index for index, arc in enumerate(summarise_cluster(scene).arcs) if arc.role == "band"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scenario", "full", "role"),
     [("one-disk-full", ["n3"], "warn"), ("four-disks-full", ["n1", "n2", "n3", "n4"], "bad")],
@@ -34,6 +35,7 @@ def test_only_partitions_without_a_full_disk_are_green(scenario, full, role) -> 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_returned_node_is_green_only_after_it_has_received_its_hints() -> None:
     cluster = SimulatedCluster(answers_per_s=40).run("kill n3", 3, "slow n3 150ms", "start n3")
     has_waited = False
@@ -69,12 +71,14 @@ def ring_and_banner(cluster: SimulatedCluster, frames: int) -> list[tuple[frozen
     return seen
 
 
+@pytest.mark.slow
 def test_promptly_delivered_hints_colour_nothing() -> None:
     cluster = SimulatedCluster(answers_per_s=20).run("cut n1 n2")
     assert set(ring_and_banner(cluster, 16)) == {(frozenset(range(64)), True)}
     assert any(sample.hints for sample in cluster.view.history)
 
 
+@pytest.mark.slow
 def test_lasting_backlog_marks_its_node_until_the_hints_are_delivered() -> None:
     cluster = SimulatedCluster(answers_per_s=20, partitions=8)
     cluster.run("cut n3 n4", "kill n3", 2, "start n3", 2)

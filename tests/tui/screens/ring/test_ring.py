@@ -224,6 +224,7 @@ def test_redis_lookup_shows_the_slot_and_admits_doubt_where_ranges_meet() -> Non
     assert "may belong to r7002" in text(paint(replace(redis(), followed_key="key267"), 120, 36))
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_notes_show_transfers() -> None:
     assert "n1 is receiving" in text(paint(scene_at(KILLED + 9_600_000, removed_story), 120, 36))
@@ -250,6 +251,7 @@ def test_every_character_has_an_ascii_form(name: str) -> None:
     assert not {char for char in shown if char != "?" and ascii_only(char) == "?"}
 
 
+@pytest.mark.slow
 @given(
     st.integers(1, 220),
     st.integers(1, 70),
@@ -266,6 +268,7 @@ def test_any_size_gives_a_frame_of_that_size(
         assert_known_roles(frame)
 
 
+@pytest.mark.slow
 def test_the_label_of_a_key_never_touches_a_tall_node() -> None:
     nodes = tuple(NodeBox(name, name) for name in names(5))
     for partition in range(64):

@@ -23,6 +23,8 @@ from tui.screens.registry import paint_screen
 from tui.screens.ring.band_panel import paint_band_panel
 from tui.screens.ring.screen import paint
 
+pytestmark = pytest.mark.slow
+
 SMALL, MEDIUM, LARGE = SIZES = (24, 17), (38, 22), (64, 36)
 KILL, JOIN, REBUILD = ("kill n1", 2), ("add", 2), ("kill n1", 12)
 SPLIT, LONG_SPLIT = ("split n1,n2", 5), ("split n1,n2", 18)

@@ -105,6 +105,7 @@ def cards(frame: Frame) -> dict[str, list[str]]:
     return {name: text_in(frame, box) for name, box in boxes.items()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [3, 5, 9])
 @pytest.mark.parametrize("fault", ["kill", "wipe", "split", "add"])
 def test_every_node_shows_its_own_value_at_every_size(fault: str, nodes: int) -> None:
@@ -127,6 +128,7 @@ def test_large_cluster_keeps_the_cards_that_have_a_value() -> None:
         assert "old1" in drawn[victim]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize(
     ("fault", "rows"),
@@ -148,6 +150,7 @@ def test_failed_node_shows_the_cause_and_its_last_value(fault: str, rows: list[s
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_selecting_a_killed_node_keeps_the_cause(size: tuple[int, int]) -> None:
@@ -155,6 +158,7 @@ def test_selecting_a_killed_node_keeps_the_cause(size: tuple[int, int]) -> None:
     assert "killed" in cards(panel(replace(scene, selected=victim), size))[victim][0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("nodes", [5, 9])
 def test_replica_hint_and_outdated_copy_differ_without_colour(
@@ -168,6 +172,7 @@ def test_replica_hint_and_outdated_copy_differ_without_colour(
     assert "?" not in "".join(bodies.values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "value",
     [
@@ -191,6 +196,7 @@ def test_any_value_stays_inside_its_card(value: bytes) -> None:
         assert_known_roles(frame)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", SIZES)
 def test_followed_partition_names_its_replicas(size: tuple[int, int]) -> None:
     scene, _ = after("kill")
@@ -199,6 +205,7 @@ def test_followed_partition_names_its_replicas(size: tuple[int, int]) -> None:
     assert re.search(rf"cart(: |.*\n.*)n?{' n?'.join(numbers)}", text)
 
 
+@pytest.mark.slow
 def test_recording_without_values_shows_none() -> None:
     scene, _ = after("kill")
     scene = replace(scene, view=replace(scene.view, followed=FollowedKey()), followed_key="cart")
@@ -221,6 +228,7 @@ def owners_of(scene: Scene) -> list[list[str]]:
     return [[ring.members[owner][1:] for owner in owners] for owners in ring.owners]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("partitions", [8, 16])
 def test_small_ring_names_every_replica_and_marks_failed_and_new_ones(
@@ -238,6 +246,7 @@ def test_small_ring_names_every_replica_and_marks_failed_and_new_ones(
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize(
     ("fault", "partitions", "size"),
@@ -252,6 +261,7 @@ def test_picture_matches_its_golden_frame(
     assert_golden(f"values-{fault}-{size[0]}x{size[1]}", panel(scene, size))
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_legend_of_the_selected_node_does_not_continue_the_caption() -> None:
     cluster = Cluster(5)

@@ -76,6 +76,7 @@ def lane(frame: Frame, name: str) -> str:
     return " ".join(row[1:-1] for row in rows)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.parametrize("moment", MOMENTS)
 @pytest.mark.wording
@@ -92,6 +93,7 @@ def test_marks_are_distinct_in_monochrome_ascii() -> None:
     assert " . " in lane(frame, "n4")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [1, 20, 40, 60, 80, 100, 120, 200])
 @pytest.mark.parametrize("height", [1, 8, 12, 18, 24, 36, 60])
 @pytest.mark.parametrize("moment", MOMENTS)
@@ -99,6 +101,7 @@ def test_rooms_screen_paints_at_any_size(moment: str, width: int, height: int) -
     assert_known_roles(paint(scene(moment), width, height))
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_screen_without_rooms_shows_a_message() -> None:
     shown = text(paint(scene_at(KILLED), 80, 24))
@@ -109,6 +112,7 @@ def test_screen_without_rooms_shows_a_message() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("count", [1, 2, 12, 40])
 @pytest.mark.wording
 def test_any_number_of_nodes_has_lanes(count: int) -> None:
@@ -151,6 +155,7 @@ def test_the_densest_lane_always_fits(most: int, rows: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_dead_nodes_lane_empties_into_the_others() -> None:
     def left(at: int) -> int:
         judged = member_agreement(view_at(at, fallen), at)
@@ -212,12 +217,14 @@ def test_selected_room_shows_its_node_token_and_recent_events() -> None:
     assert shown.count("claimed room-6 with token 2") == 1, "only the room's own panel has tokens"
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_screen_summarizes_restarts() -> None:
     shown = text(paint(scene_at(HOME_AGAIN, fallen), 120, 36))
     assert "n4's 7 rooms restarted within 2.0 s" in shown
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("size", [(120, 36), (200, 55)])
 def test_rooms_are_listed_only_if_the_tiles_have_no_names(size: tuple[int, int]) -> None:
@@ -339,6 +346,7 @@ def test_unknown_start_time_is_not_drawn_as_a_duration(state: str, has_instance:
             assert duration(calm.now) not in screen
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", SIZES)
 def test_a_wall_divides_the_instances_of_each_duplicate(size: tuple[int, int]) -> None:
     cluster = SimulatedCluster(rooms=12, answers_per_s=4).run(3, "split n2,n4", 6)
@@ -364,6 +372,7 @@ def test_the_tab_says_what_a_room_is(size: tuple[int, int]) -> None:
     assert "A room is a named process" in text(paint(scene("calm"), *size))
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("architecture", ["masterless", "single"])
 def test_the_tab_promises_a_move_only_if_rooms_move(architecture: str) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
+
 from cluster.analysis.incidents.model import STAGES, IncidentStage, StageName
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.api.status import Status
@@ -13,6 +15,8 @@ from tui.recording.history import RecordedHistory
 from tui.status.details.incident_stages import incident_stages
 from tui.status.state.assessment import assess
 from tui.view.model import EVENTS_MAX
+
+pytestmark = pytest.mark.slow
 
 
 def stages_of(cluster: SimulatedCluster, index: int) -> dict[StageName, IncidentStage]:

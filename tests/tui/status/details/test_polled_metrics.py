@@ -36,6 +36,7 @@ def poll_in_turns(polls: int, reported: tuple[Finding, ...] = ()) -> ClusterView
     return view
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("columns", [30, 60, 110, 220])
 def test_charts_have_no_gaps_between_turns(columns: int) -> None:
     view = poll_in_turns(160)

@@ -25,6 +25,7 @@ from tui.view.model import ClusterView
 pytestmark = pytest.mark.wording
 
 
+@pytest.mark.slow
 def test_incidents_call_no_node_dead_from_inside_a_split() -> None:
     observer = LateObserver(Schedule([("split", "n1"), 5], nodes=3))
     history = observer.failure_history()
@@ -34,6 +35,7 @@ def test_incidents_call_no_node_dead_from_inside_a_split() -> None:
     assert not re.search("(is|are|:) dead", " ".join(incidents_text(document)))
 
 
+@pytest.mark.slow
 def test_overview_does_not_call_a_silent_node_dead() -> None:
     cluster = InspectedCluster(nodes=3, unreadable="n3", architecture="failover")
     text = "\n".join(paint_screen("overview", cluster.run("isolate n3", 20).scene, 120, 36).lines())
@@ -50,6 +52,7 @@ class SlowExit(SimulatedCluster):
         return fact
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fault", "cause"), [("kill", "killed"), ("wipe", "wiped")])
 def test_killed_node_is_down_before_its_exit_is_reported(fault: str, cause: str) -> None:
     cluster = SlowExit(4, partitions=8, profile="interactive").run("kill n2", 6, f"{fault} n3")

@@ -156,6 +156,7 @@ def test_wait_fails_at_once_for_rooms_that_only_an_operator_can_repair() -> None
     assert assess_health(view, QUIET).find_alarm("room-kind-missing")
 
 
+@pytest.mark.slow
 def test_pulses_carry_the_evidence_and_a_normal_start_raises_no_diagnosis() -> None:
     cluster = ThreeVoters(*THREE)
     cluster.wait(4)
@@ -164,6 +165,7 @@ def test_pulses_carry_the_evidence_and_a_normal_start_raises_no_diagnosis() -> N
     assert not reason_to_delay_restart(view, view.at)
 
 
+@pytest.mark.slow
 def test_new_cluster_names_the_founder_that_it_waits_for() -> None:
     cluster = ThreeVoters("n2", "n3")
     cluster.wait(3)
@@ -198,6 +200,7 @@ def test_wait_waits_for_a_founder_without_a_vote() -> None:
     assert reasons(lasting, now) == ["no-spare/founder-without-vote n3"]
 
 
+@pytest.mark.slow
 def test_too_few_voters_are_named_and_the_remaining_node_is_not_ready() -> None:
     cluster = ThreeVoters(*THREE)
     cluster.world.kill("n3")
@@ -209,6 +212,7 @@ def test_too_few_voters_are_named_and_the_remaining_node_is_not_ready() -> None:
     assert not is_ready(snapshot_of(cluster, "n1"))
 
 
+@pytest.mark.slow
 def test_majority_of_wiped_founders_is_named() -> None:
     cluster = ThreeVoters(*THREE)
     for name in ("n2", "n3"):
@@ -228,6 +232,7 @@ def test_rejected_founders_raise_an_alarm_and_nodes_stay_ready() -> None:
     assert all(is_ready(snapshot_of(cluster, name)) for name in THREE)
 
 
+@pytest.mark.slow
 def test_majority_node_whose_every_request_fails_raises_an_alarm() -> None:
     cluster = ThreeVoters(*THREE)
     cluster.wait(8)
@@ -248,6 +253,7 @@ def test_majority_node_is_not_ready_without_tcp_to_the_nodes_that_it_needs() -> 
     assert not is_ready(leader, **problems("tcp-blocked", first, second))
 
 
+@pytest.mark.slow
 def test_masterless_node_is_ready_while_it_can_reach_a_quorum() -> None:
     world = World(3)
     world.until(world.agreed, 10, "a ring")
@@ -262,6 +268,7 @@ def test_masterless_node_is_ready_while_it_can_reach_a_quorum() -> None:
         assert is_ready(world.call("n1", SnapshotQuery())) is ready
 
 
+@pytest.mark.slow
 def test_rolling_restart_of_founders_raises_no_diagnosis_and_keeps_other_nodes_ready() -> None:
     cluster = ThreeVoters(*THREE)
     cluster.wait(4)
@@ -278,6 +285,7 @@ def test_rolling_restart_of_founders_raises_no_diagnosis_and_keeps_other_nodes_r
     replay_without_diagnosis(cluster.facts)
 
 
+@pytest.mark.slow
 def test_corrupt_records_count_as_failing_requests() -> None:
     cluster = ThreeVoters(*THREE)
     cluster.wait(5)

@@ -19,6 +19,8 @@ from tui.status.details.advice import advice_steps
 from tui.status.health.findings import assess_health
 from tui.view.model import ClusterView
 
+pytestmark = pytest.mark.slow
+
 MB, GB = 10**6, 10**9
 N2 = NodeId("n2")
 

@@ -206,6 +206,7 @@ def test_without_is_safe_only_for_known_nodes_of_a_connected_supported_cluster(r
     assert run(poll(evidence=Evidence(NAMES, service="")), "--without", A)[0] == 2
 
 
+@pytest.mark.slow
 def test_wait_waits_for_an_operation_and_warns_about_a_single_copy(run) -> None:
     assert run(poll(MOVE), "--wait", "0.01")[0] == 1
     assert run(poll(skipped_checks=SKIPPED), "--wait", "0.01", "--strict")[0] == 1
@@ -244,6 +245,7 @@ def with_replica(replica: Replica, **changes: Any) -> Poll:
     return poll(evidence=Evidence(NAMES, (replace(QUORUM, replicas=(replica,), **changes),)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("replica", "alarms", "without_b", "without_c", "after_wait"),
     [

@@ -300,6 +300,7 @@ def outline(finding: Finding) -> str:
     return f"{diagnosis(finding)}({' '.join(sorted({*figures(long_text(finding))}))})"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario_has_the_expected_findings(name: str) -> None:
     view, now = SCENARIOS[name]()
@@ -315,6 +316,7 @@ def test_scenario_has_the_expected_findings(name: str) -> None:
     ) == EXPECTED[name]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_every_output_derives_from_the_findings(name: str) -> None:
     view, now = SCENARIOS[name]()
@@ -382,6 +384,7 @@ def test_json_has_the_fields_of_a_finding() -> None:
     assert {notice["severity"] for notice in document["notices"]} == {"info"}
 
 
+@pytest.mark.slow
 def test_watch_reports_new_findings_and_ignores_ages_and_counts() -> None:
     watch = StatusWatch()
     first, later = (build_status(view_at(at), at) for at in (DEAD, DEAD + SECOND))

@@ -14,6 +14,7 @@ from tui.status.details.next_steps import required_action_texts
 from tui.status.health.findings import assess_health
 
 
+@pytest.mark.slow
 def test_survivor_outside_the_cluster_of_wiped_nodes_is_reported_until_they_merge() -> None:
     cluster = Simulation(4)
     keys = [f"k{number}" for number in range(10)]
@@ -55,12 +56,14 @@ def test_wiped_node_is_not_awaited_and_the_last_node_to_return_is_named() -> Non
     assert (named["owners-removed"], named["node-recovered"]) == ({"n4"}, {"n4"})
 
 
+@pytest.mark.slow
 def test_partitions_of_a_wiped_node_are_lost_before_it_returns() -> None:
     *_, scene = ScenarioRun(Scenario(("kill n3", 16, "wipe n3", 1), nodes=3, replicas=1)).scenes()
     alarm = assess_health(scene.view, scene.now).alarms[0]
     assert (alarm.subcode, alarm.nodes) == ("replicas-lost", ("n3",))
 
 
+@pytest.mark.slow
 def test_simulator_does_not_advise_a_command() -> None:
     steps = ("wipe n2", "wipe n3", 1, "start n2", "start n3", 4)
     *_, scene = ScenarioRun(Scenario(steps, nodes=3)).scenes()

@@ -72,6 +72,7 @@ def test_old_worker_failure_does_not_displace_the_death_of_the_master() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("tell", STORIES)
 def test_verdict_always_fits(tell: Tell) -> None:
     for at in range(KILLED - 500 * MS, tell()[-1].at, 250 * MS):
@@ -117,6 +118,7 @@ def test_pause_interrupts_a_period_of_leadership() -> None:
     assert split_brain_duration_us(reigns, at) == 900 * MS
 
 
+@pytest.mark.slow
 def test_dual_master_time_equals_the_overlap_of_leaderships() -> None:
     reigns = view_at(THROWN, two_masters).court.terms
     assert split_brain_duration_us(reigns, THROWN) == HEALED + 150 * MS - USURPED
@@ -162,6 +164,7 @@ def test_ascii_master_marker_is_m() -> None:
     assert "♛" not in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tell", STORIES)
 @pytest.mark.parametrize("size", [(40, 12), (60, 18), (80, 24), (101, 30), (200, 60)])
 def test_any_moment_is_drawn_at_any_size(tell: Tell, size: tuple[int, int]) -> None:

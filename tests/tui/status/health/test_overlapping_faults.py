@@ -91,6 +91,7 @@ def test_no_node_is_back_after_a_split_because_none_was_away() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_calls_from_before_a_heal_do_not_degrade_the_cluster() -> None:
     load = {"rooms": Setup(1, 7).rooms, "answers_per_s": Setup(1, 7).answers_per_s}
     cluster = SimulatedCluster(

@@ -130,6 +130,7 @@ def test_overview_omits_the_rooms_of_the_quiz_until_the_user_selects_one() -> No
     assert "room" in banner("overview", replace(scene, room="room-1"))
 
 
+@pytest.mark.slow
 def test_missing_replicas_precede_an_instability_that_is_over() -> None:
     pauses = [("pause", "n2"), 2, ("resume", "n2"), 3] * 3
     observer = LateObserver(Schedule([*pauses, 70, ("kill", "n3"), 5], nodes=3))

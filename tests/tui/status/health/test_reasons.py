@@ -67,6 +67,7 @@ def write_carelessly(world: World, name: str) -> int:
     return sum(isinstance(world.call(name, put(b"flags\x1b")), Refusal) for _ in range(100))
 
 
+@pytest.mark.slow
 def test_careless_client_gets_a_notice_and_changes_nothing_else() -> None:
     world = formed(4)
     (forwarder,) = world.hosts.keys() - set(world.owners(b"flags\x1b"))
@@ -87,6 +88,7 @@ def test_careless_client_gets_a_notice_and_changes_nothing_else() -> None:
     assert not notices(world, "requests-invalid")
 
 
+@pytest.mark.slow
 def test_several_kinds_of_invalid_requests_add_one_sentence_to_the_verdict() -> None:
     world = formed()
     for code in ("bad header", "no token", "no token", "too many siblings"):
@@ -100,6 +102,7 @@ def test_several_kinds_of_invalid_requests_add_one_sentence_to_the_verdict() -> 
     assert len(report.advice) == 3
 
 
+@pytest.mark.slow
 def test_invalid_requests_do_not_hide_early_refusals() -> None:
     world = formed()
     for _ in range(1_000):
@@ -112,6 +115,7 @@ def test_invalid_requests_do_not_hide_early_refusals() -> None:
     assert re.search(rf"^{refused} .*overload.*k9", report.advice[0])
 
 
+@pytest.mark.slow
 def test_failed_conditions_and_missing_keys_are_normal() -> None:
     voters = replace(DEMO.architecture, kind="majority", founders=("n1", "n2", "n3"))
     world = formed(config=replace(DEMO, architecture=voters))
@@ -123,6 +127,7 @@ def test_failed_conditions_and_missing_keys_are_normal() -> None:
     assert (recent.key_requests.tried, recent.key_requests.failed, recent.errors) == (11, 0, ())
 
 
+@pytest.mark.slow
 def test_unknown_type_is_a_failure_only_for_a_stored_room(monkeypatch: pytest.MonkeyPatch) -> None:
     world = formed()
     home = world.call("n1", RoomRequest("stored", "open")).node
@@ -138,6 +143,7 @@ def test_unknown_type_is_a_failure_only_for_a_stored_room(monkeypatch: pytest.Mo
         assert classes == {"stored": False, "new": True}
 
 
+@pytest.mark.slow
 def test_overloaded_rooms_raise_their_own_alarm() -> None:
     world = formed(config=replace(DEMO, rooms=replace(DEMO.rooms, calls_max=1)))
     for _ in range(10):
@@ -146,6 +152,7 @@ def test_overloaded_rooms_raise_their_own_alarm() -> None:
     assert [(each.subcode, each.nodes) for each in report.reasons] == [("room-calls-fail", ["n2"])]
 
 
+@pytest.mark.slow
 def test_messages_keeps_the_latest_failed_request_after_it_has_left_the_trace() -> None:
     world = formed()
     write_carelessly(world, "n1")
@@ -171,6 +178,7 @@ def stall(world: World, names: list[str], seconds: float) -> None:
     world.run(0.02)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", ["process", "disk"])
 @pytest.mark.parametrize(("slowed", "named"), [(["n2"], [["n2"]]), (["n1", "n2", "n3"], [])])
 def test_node_is_slow_only_in_comparison_with_its_peers(part, slowed, named) -> None:
@@ -190,6 +198,7 @@ def test_node_is_slow_only_in_comparison_with_its_peers(part, slowed, named) -> 
     assert bool(reason_to_delay_restart(backlogged, world.now)) == (not named)
 
 
+@pytest.mark.slow
 def test_slow_node_is_noticed_beside_a_single_peer() -> None:
     world = formed(2)
     world.hosts["n2"].disk.sync_us = (80 * MS, 90 * MS)
@@ -199,6 +208,7 @@ def test_slow_node_is_noticed_beside_a_single_peer() -> None:
     assert [each.nodes for each in notices(world, "node-slow")] == [["n2"]]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("stalls", [False, True])
 def test_only_a_node_without_stalls_is_blamed_on_a_firewall(stalls: bool) -> None:
@@ -214,6 +224,7 @@ def test_only_a_node_without_stalls_is_blamed_on_a_firewall(stalls: bool) -> Non
     assert ("stalled" in step, "firewall" in step) == (stalls, not stalls)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("killed", [["n3"], ["n3", "n5"]])
 def test_advice_to_start_empty_predicts_the_reads_that_fail(killed: list[str]) -> None:
@@ -241,6 +252,7 @@ def test_advice_to_start_empty_predicts_the_reads_that_fail(killed: list[str]) -
         assert ("for n5 to return" in str(text)) == bool(failed)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_single_failure_names_its_long_key_and_asks_for_no_action_yet() -> None:
     world = formed()

@@ -25,6 +25,7 @@ def _exporting_nodes(cluster: DrillCluster) -> set[str]:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "option"),
     [
@@ -67,6 +68,7 @@ def test_advice_has_every_option_that_the_restart_needs() -> None:
     assert step.endswith("--architecture failover --founders n1,n2,n3")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reported", [3, 0])
 def test_a_ring_with_too_few_members_implies_no_other_option(reported) -> None:
     world = World(4)

@@ -4,6 +4,7 @@ some rooms never report a restart.
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from cluster.facts import RoomStarted
@@ -17,6 +18,7 @@ from tui.view.model import ClusterView
 from tui.view.rooms import RoomsRecovery
 
 
+@pytest.mark.slow
 def test_room_that_restarts_under_a_lower_token_counts_as_recovered() -> None:
     teller = settled(20)
     orphans = teller.held_by(N4)
@@ -31,6 +33,7 @@ def test_room_that_restarts_under_a_lower_token_counts_as_recovered() -> None:
     assert len(recovery.times) == len(orphans) > 0
 
 
+@pytest.mark.slow
 def test_recovery_is_no_warning_if_its_rooms_already_run_elsewhere() -> None:
     teller = settled(20)
     for room in teller.held_by(N4):

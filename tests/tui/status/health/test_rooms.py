@@ -123,6 +123,7 @@ def test_each_room_runs_once_after_a_heal() -> None:
     assert check_rooms(view_at(HEALED, twins), HEALED).healthy
 
 
+@pytest.mark.slow
 def test_cluster_without_rooms_has_no_room_findings() -> None:
     assert not any(
         each.code.startswith("rooms-")
@@ -147,6 +148,7 @@ def test_waiting_room_escalates_from_good_to_warn_to_bad() -> None:
         assert "rooms-well" not in shown(line)
 
 
+@pytest.mark.slow
 def test_rooms_of_a_paused_node_wait_from_the_pause() -> None:
     for after, waits in ((300, ""), (1_000, ""), (2_000, "2.0 s"), (3_000, "3.0 s")):
         at = KILLED + after * MS
@@ -186,6 +188,7 @@ def test_rooms_of_a_suspect_silent_node_wait_from_its_last_report() -> None:
     assert found.waited_us == 4 * SECOND
 
 
+@pytest.mark.slow
 def test_rooms_of_a_node_that_restarted_empty_are_still_waiting() -> None:
     teller = settled(40)
     lost = len(teller.held_by(NodeId("n4")))

@@ -8,6 +8,8 @@ from tests.tui.truth.scenario_run import ScenarioRun
 from tests.tui.truth.scenarios import Scenario
 from tui.status.health.findings import assess_health
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("steps", "state"),

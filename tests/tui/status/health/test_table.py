@@ -88,6 +88,7 @@ def test_a_row_is_enough_to_show_a_new_alarm(monkeypatch: pytest.MonkeyPatch) ->
     assert assess_health(view, QUIET).state == "DEGRADED"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_verdict_shows_the_worst_alarm(name: str) -> None:
     check_verdict(*SCENARIOS[name]())

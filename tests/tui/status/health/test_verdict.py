@@ -36,6 +36,7 @@ Tell = Callable[[], tuple[Fact, ...]]
 AT = START + 5 * SECOND
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tell", [story, removed_story, paused_story, split_story])
 def test_verdict_always_fits_and_is_never_empty(tell: Tell) -> None:
     facts = tell()
@@ -63,6 +64,7 @@ def test_within_returns_the_longest_form_that_fits() -> None:
     assert status_line.text_for_width(4) == "sho…"
 
 
+@pytest.mark.slow
 def test_recovery_is_unaudited_until_writes_are_read_back() -> None:
     before = view_at(KILLED + 10 * SECOND)
     assert shown(verdict(before, KILLED + 10 * SECOND))[-1] == "node-recovered/unaudited"
@@ -102,6 +104,7 @@ def shows_recovery(view: ClusterView, now: int) -> bool:
     return brief_verdict(view, now, 100).spans[0].finding.code == "node-recovered"
 
 
+@pytest.mark.slow
 def test_recovery_message_expires() -> None:
     ended = view_at(RECOVERED).incidents[-1].ended
     view = view_at(ended + 9 * SECOND)

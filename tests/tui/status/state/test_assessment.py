@@ -12,6 +12,7 @@ from tui.status.state.assessment import assess
 KEYS = [f"key{number}" for number in range(12)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ["masterless", "majority", "primary"])
 def test_each_side_reads_the_partitions_that_are_assessed_as_readable(
     architecture: ArchitectureName,

@@ -35,6 +35,7 @@ def as_external_system(view: ClusterView, *, is_launched: bool) -> ClusterView:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_launched", [True, False])
 def test_refused_polls_stop_a_cluster_only_if_masterless_launched_it(is_launched: bool) -> None:
     run = demo_after("kill n1", "kill n2", 1, nodes=2)
@@ -42,6 +43,7 @@ def test_refused_polls_stop_a_cluster_only_if_masterless_launched_it(is_launched
     assert view.is_stopped == are_stopped(view, view.nodes, run.now) == is_launched
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 @pytest.mark.parametrize("fault", ["kill n2", "pause n2"])
 def test_ring_legend_has_no_doubt_about_a_stopped_node(fault: str) -> None:

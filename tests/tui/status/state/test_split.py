@@ -48,6 +48,7 @@ def test_forecast_names_the_side_that_it_applies_to() -> None:
     assert due[-1].when == RECONNECTED
 
 
+@pytest.mark.slow
 def test_hints_for_the_other_side_wait_for_reconnection() -> None:
     view = split()
     rows = dict(view.nodes)

@@ -109,6 +109,7 @@ def test_copies_are_numbered_in_the_order_of_the_simulation(
     assert [numbered(rows) for rows in diagrams] == expected
 
 
+@pytest.mark.slow
 def test_write_to_all_replicas_counts_three_copies(confirmations: list[NodeId]) -> None:
     world = cluster("masterless")
     world.call("n1", replace(PUT, w=3))
@@ -119,6 +120,7 @@ def test_write_to_all_replicas_counts_three_copies(confirmations: list[NodeId]) 
     assert len(confirmations) == 3
 
 
+@pytest.mark.slow
 def test_read_counts_the_own_copy_of_the_coordinator() -> None:
     world = cluster("masterless")
     world.call("n1", PUT)
@@ -131,6 +133,7 @@ def test_read_counts_the_own_copy_of_the_coordinator() -> None:
     assert numbered(rows) == [(1, owner), (2, response.replicas[1])]
 
 
+@pytest.mark.slow
 def test_rejected_write_gives_its_reason_and_says_that_it_preceded_the_election() -> None:
     world = cluster("failover")
     world.kill("n1")
@@ -151,6 +154,7 @@ def test_rejected_write_gives_its_reason_and_says_that_it_preceded_the_election(
     assert "election" in earlier_period_label(story, view_of(world), world.now)
 
 
+@pytest.mark.slow
 def test_hinted_write_says_that_it_preceded_the_removal_of_the_replica() -> None:
     world = cluster("masterless")
     coordinator, lost, _ = world.owners(PUT.key)

@@ -150,6 +150,7 @@ def test_escape_clears_the_story_then_the_filter_then_leaves_the_screen() -> Non
 KEYS: list[Action] = ["only", "gossip", "turn", "zoom", "next_node", "right", "older", "back"]
 
 
+@pytest.mark.slow
 @given(st.lists(st.sampled_from(KEYS), max_size=12), st.integers(40, 140), st.integers(12, 40))
 def test_story_paints_after_any_keys_at_any_size(
     pressed: list[Action], width: int, height: int

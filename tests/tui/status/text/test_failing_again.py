@@ -78,6 +78,7 @@ def test_kill_during_hint_delivery_opens_a_new_incident() -> None:
     assert not returned(said(teller.sorted()))
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_wording_of_the_summary_of_a_return() -> None:
     teller = back_with_hints()
@@ -138,6 +139,7 @@ def test_restart_that_the_node_forgot_is_not_an_interrupted_recovery() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(6))
 def test_dead_node_is_never_reported_as_back_or_omitted(seed: int) -> None:
     rng = Random(seed)

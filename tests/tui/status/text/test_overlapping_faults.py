@@ -23,6 +23,7 @@ from tui.view.model import ClusterView
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(20))
 def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
     """The test injects faults into up to three nodes at once, with at most one fault per node."""

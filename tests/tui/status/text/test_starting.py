@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.facts import FaultHealed, NodeStarted, ProcessObserved
 from cluster.values.members import Address, MemberState
@@ -12,6 +14,7 @@ SPOKE = STARTED + 4_800 * MS
 """The time of the new process's first report after a slow start."""
 
 
+@pytest.mark.slow
 def test_return_is_measured_from_the_first_report_of_the_new_process() -> None:
     teller = Teller()
     opening(teller, KILLED)

@@ -38,11 +38,13 @@ def status_of(cluster: DrillCluster, vantage: Vantage = ALL):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [28, 48, 42, 7086, *range(20)])
 def test_verdicts_predictions_and_advice_are_true(seed) -> None:
     assert not Drill(seed).errors
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["hang", "drain"])
 def test_a_node_that_stores_nothing_makes_a_stop_unsafe(fault) -> None:
     cluster = cluster_after(f"{fault} n2")
@@ -51,6 +53,7 @@ def test_a_node_that_stores_nothing_makes_a_stop_unsafe(fault) -> None:
     assert in_copy(partial(stop_node, cluster, "n3")) == ["n1", "n2"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hidden", [("n2",), ("n2", "n3")])
 def test_a_stop_that_depends_on_unread_nodes_is_not_safe(hidden) -> None:
     cluster = cluster_after("hang n2")
@@ -59,6 +62,7 @@ def test_a_stop_that_depends_on_unread_nodes_is_not_safe(hidden) -> None:
     assert list(stop_node(cluster, "n1")) == ["n2", "n3"]
 
 
+@pytest.mark.slow
 def test_the_unread_node_itself_can_be_stopped() -> None:
     cluster = cluster_after()
     view = cluster.view_from(Vantage("all but one", frozenset({"n2"}), is_rejected=True))
@@ -66,6 +70,7 @@ def test_the_unread_node_itself_can_be_stopped() -> None:
     assert not list(stop_node(cluster, "n2"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["hang", "fill"])
 def test_a_successor_with_a_failed_disk_makes_a_failover_unsafe(fault) -> None:
     """A failed disk can't store a term, so n3 takes over. That disk could recover at any time."""
@@ -74,6 +79,7 @@ def test_a_successor_with_a_failed_disk_makes_a_failover_unsafe(fault) -> None:
     assert not list(stop_node(cluster, "n1"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_rejected", [False, True])
 def test_a_split_seen_from_inside_says_nothing_about_the_other_side(is_rejected) -> None:
     cluster = cluster_after("split n1")
@@ -83,6 +89,7 @@ def test_a_split_seen_from_inside_says_nothing_about_the_other_side(is_rejected)
     assert cluster.probe()["n2"] == SERVED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hidden", [{"n1"}, {"n2", "n3"}])
 def test_either_side_is_warned_of_the_writes_that_a_second_master_loses(hidden) -> None:
     cluster = cluster_after("split n1", architecture="failover")
@@ -91,6 +98,7 @@ def test_either_side_is_warned_of_the_writes_that_a_second_master_loses(hidden) 
     assert not list(follow_advice(cluster, vantage))
 
 
+@pytest.mark.slow
 def test_a_slow_link_leads_while_another_node_recovers() -> None:
     cluster = cluster_after("kill n3", "start n3", nodes=4, config=LAN)
     for peer in ("n1", "n3", "n4"):
@@ -103,6 +111,7 @@ def test_a_slow_link_leads_while_another_node_recovers() -> None:
     assert status_of(cluster).fine
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ["masterless", "failover", "majority"])
 def test_only_a_node_without_its_disk_has_returned_empty(architecture) -> None:
     status = status_of(
@@ -112,6 +121,7 @@ def test_only_a_node_without_its_disk_has_returned_empty(architecture) -> None:
     assert status.fine
 
 
+@pytest.mark.slow
 def test_demo_has_no_advice_for_a_node_that_returned_empty() -> None:
     cluster = cluster_after("kill n3", "replace n3")
     view = cluster.view_from(ALL, is_dashboard=True)
@@ -120,6 +130,7 @@ def test_demo_has_no_advice_for_a_node_that_returned_empty() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("steps", [("kill n3", "start n3"), ("split n3", "heal")])
 def test_status_and_the_dashboard_end_a_recovery_together(steps) -> None:
     cluster, states = cluster_after(*steps, config=LAN), []
@@ -131,6 +142,7 @@ def test_status_and_the_dashboard_end_a_recovery_together(steps) -> None:
     assert (states[0], states[-1]) == ("RECOVERING", "HEALTHY")
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_long_names_leave_room_for_the_effect_on_clients() -> None:
     cluster = cluster_after("split n1", config=LAN)
@@ -141,6 +153,7 @@ def test_long_names_leave_room_for_the_effect_on_clients() -> None:
     assert re.search("orders-fra-03 are stopped or cut off.*orders-fra-01.* fail", banner)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_a_banner_about_lost_data_has_the_effect_on_clients() -> None:
     cluster = cluster_after("split n1", "heal", architecture="failover")
@@ -154,6 +167,7 @@ def test_a_banner_about_lost_data_has_the_effect_on_clients() -> None:
         cluster.settle()
 
 
+@pytest.mark.slow
 def test_a_present_failure_precedes_an_earlier_discard() -> None:
     cluster = cluster_after("split n1", "heal", architecture="failover")
     cluster.simulation.run(20)
@@ -166,6 +180,7 @@ def test_a_present_failure_precedes_an_earlier_discard() -> None:
         assert assess_health(view, cluster.now).state == "DEGRADED"
 
 
+@pytest.mark.slow
 def test_a_discard_that_a_full_disk_rejects_is_not_counted() -> None:
     cluster = cluster_after("split n2", architecture="failover")
     host = cluster.world.host("n2")

@@ -13,7 +13,7 @@ from tui.status.details.advice import operator_advice
 from tui.status.health.checks.voters import STARTUP_US
 from tui.status.health.findings import assess_health
 
-pytestmark = pytest.mark.wording
+pytestmark = [pytest.mark.wording, pytest.mark.slow]
 ALL = Vantage("all")
 
 

@@ -19,6 +19,7 @@ from tui.status.health.verdict import brief_verdict, verdict
 from tui.view.model import OBSERVER
 
 
+@pytest.mark.slow
 def test_failed_writes_overrule_a_side_that_should_accept_them() -> None:
     cluster = WatchedCluster(Scenario("split", node="n1")).run_fault(30)
     assert cluster.samples[-1].report.effect.kind == "reads-fail"
@@ -33,6 +34,7 @@ def test_failed_writes_overrule_a_side_that_should_accept_them() -> None:
     assert {"n1", "n4"}.intersection(report.effect.writing) == {"n4"}
 
 
+@pytest.mark.slow
 def test_a_stalling_disk_stays_hung_between_its_commits() -> None:
     cluster = WatchedCluster(Scenario("none", nodes=3))
     cluster.world.host("n2").disk.sync_us = (4 * SECOND, 5 * SECOND)
@@ -40,6 +42,7 @@ def test_a_stalling_disk_stays_hung_between_its_commits() -> None:
     assert all(each.report.find_alarm("disk-hung") for each in cluster.samples[20:])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("commit_ms", "expected"), [(80, []), (700, [("n1", "n2", "n3")])])
 def test_slow_commits_on_every_node_are_a_notice(commit_ms, expected) -> None:
     cluster = WatchedCluster(Scenario("none", nodes=3))
@@ -52,6 +55,7 @@ def test_slow_commits_on_every_node_are_a_notice(commit_ms, expected) -> None:
     assert (report.state == "HEALTHY") == (not expected)
 
 
+@pytest.mark.slow
 def test_a_probe_from_before_a_resume_counts_only_if_no_later_probe_succeeds() -> None:
     cluster = WatchedCluster(Scenario("none", nodes=3))
     cluster.do("pause", "n3")
@@ -76,6 +80,7 @@ def test_failures_at_a_paused_node_name_it() -> None:
     assert all("n4" in each.text and "n4" in each.short for each in failing)
 
 
+@pytest.mark.slow
 def test_no_verdict_repeats_a_sentence() -> None:
     scenario = Scenario("cut", node="n5", architecture="failover", profile="interactive", seed=25)
     cluster = WatchedCluster(scenario).run_fault(7)
@@ -86,6 +91,7 @@ def test_no_verdict_repeats_a_sentence() -> None:
         assert len(sentences) == len(set(sentences)), text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", ["masterless", "majority"])
 def test_full_disks_are_no_outage_while_they_save_writes(architecture) -> None:
     cluster = DrillCluster(Schedule((), 3, architecture), has_traffic=True)
@@ -108,6 +114,7 @@ def test_full_disks_are_no_outage_while_they_save_writes(architecture) -> None:
     assert (report.state, report.effect.kind) == ("UNAVAILABLE", "writes-fail")
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_only_a_write_after_the_lost_quorum_refutes_that_all_writes_fail() -> None:
     cluster = DrillCluster(Schedule((), 3))
@@ -120,6 +127,7 @@ def test_only_a_write_after_the_lost_quorum_refutes_that_all_writes_fail() -> No
     assert ("All " in text, "with the default quorum fail" in text) == (False, True)
 
 
+@pytest.mark.slow
 def test_failures_at_one_node_are_no_outage_while_another_node_serves() -> None:
     cluster = WatchedCluster(Scenario("none", nodes=3))
     cluster.watch(12)
@@ -136,6 +144,7 @@ def test_failures_at_one_node_are_no_outage_while_another_node_serves() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("is_read", [False, True])
 @pytest.mark.parametrize("names", [("n4", "n5"), ("n4",)])
 def test_nodes_that_are_silent_again_are_not_back(names, is_read) -> None:

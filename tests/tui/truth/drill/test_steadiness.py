@@ -40,6 +40,7 @@ def lossy() -> WatchedCluster:
     return WatchedCluster(Scenario("loss", 30)).run_fault(20)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("scenario", "subcode"),
     [
@@ -63,6 +64,7 @@ def test_every_observer_keeps_one_headline(scenario, subcode) -> None:
         assert (badge(sample), *lead(sample)) == ("DEGRADED", UNSTABLE, subcode, cluster.faulty)
 
 
+@pytest.mark.long
 @slow
 @pytest.mark.parametrize("profile", ["lan", "interactive"])
 @pytest.mark.parametrize("fault", ["kill", "split", "blip", "rolling"])
@@ -73,6 +75,7 @@ def test_a_clean_fault_is_never_unstable(fault, profile) -> None:
     assert not any(map(is_unstable, cluster.samples))
 
 
+@pytest.mark.long
 @slow
 @pytest.mark.parametrize("architecture", ["masterless", "failover"])
 @pytest.mark.parametrize("fault", ["outage", "split", "kill"])
@@ -93,6 +96,7 @@ def test_the_memory_hides_and_delays_nothing(fault, architecture, monkeypatch) -
     assert afresh.banner.spans[0].finding in [span.finding for span in sample.banner.spans]
 
 
+@pytest.mark.slow
 def test_the_notice_outlasts_the_fault_without_blocking_anything() -> None:
     cluster = WatchedCluster(Scenario("loss", 30)).run_fault(15)
     cluster.do("heal")
@@ -110,12 +114,14 @@ def test_the_notice_outlasts_the_fault_without_blocking_anything() -> None:
     assert not is_unstable(cluster.samples[-1])
 
 
+@pytest.mark.slow
 def test_a_demo_can_restart_a_node_repeatedly() -> None:
     cluster = WatchedCluster(Scenario("crashes", 4, "n2", nodes=3)).run_fault(30)
     assert is_unstable(cluster.samples[-1])
     assert not is_unstable(Sample.of(replace(cluster.view, launcher="demo"), cluster.now))
 
 
+@pytest.mark.slow
 def test_a_pause_of_the_whole_machine_blames_no_node() -> None:
     cluster = WatchedCluster(Scenario("none", nodes=3))
     for verb in ("pause", "resume") * 3:
@@ -125,12 +131,14 @@ def test_a_pause_of_the_whole_machine_blames_no_node() -> None:
     assert not is_unstable(cluster.samples[-1])
 
 
+@pytest.mark.slow
 def test_the_record_follows_the_correction_of_a_clock(lossy) -> None:
     snapshots = to_local_time(lossy._snapshots(), -600 * SECOND)
     sample = Sample.of(fold(ClusterView(), snapshots), lossy.now + 600 * SECOND)
     assert lead(sample) == (UNSTABLE, "node", {"n4"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("problem", "is_named"),
     [
@@ -147,6 +155,7 @@ def test_a_lossy_link_needs_lasting_evidence_of_a_cause(lossy, problem, is_named
     assert report.entries[0].finding.subcode == (problem.kind if is_named else "node")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("peer", "error", "is_named"),
     [("n4", "timeout", False), ("n4", "refused", True), ("n2", "timeout", True)],
@@ -158,6 +167,7 @@ def test_a_lossy_link_is_not_called_a_firewall(lossy, peer, error, is_named) -> 
     assert bool(report.find_alarm("tcp-blocked")) == is_named
 
 
+@pytest.mark.slow
 def test_an_unread_lossy_node_is_not_blamed_on_a_firewall(lossy) -> None:
     view = lossy.view_from(Vantage("all but one", frozenset({"n4"})))
     assert lead(Sample.of(view, lossy.now)) == (UNSTABLE, "node", {"n4"})
@@ -166,6 +176,7 @@ def test_an_unread_lossy_node_is_not_blamed_on_a_firewall(lossy) -> None:
     assert "open-route" not in [step.action for step in steps]
 
 
+@pytest.mark.slow
 def test_a_node_that_fails_during_its_recovery_is_not_back() -> None:
     cluster = WatchedCluster(Scenario("crashes", 4)).run_fault(15)
     assert badge(cluster.samples[-1]) == "RECOVERING"

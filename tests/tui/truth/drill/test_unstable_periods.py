@@ -44,6 +44,7 @@ def mentioned(cluster: WatchedCluster) -> list[list[str]]:
     ]
 
 
+@pytest.mark.long
 @slow
 def test_a_flapping_link_is_one_record_everywhere() -> None:
     cluster = WatchedCluster(Scenario("flap", 7, seed=2))
@@ -64,6 +65,7 @@ def test_a_flapping_link_is_one_record_everywhere() -> None:
     assert [line for line in incident_report(history, []) if line.startswith("## ")] == sections
 
 
+@pytest.mark.long
 @slow
 def test_status_mentions_a_period_for_five_minutes_and_still_passes() -> None:
     cluster = WatchedCluster(Scenario("flap", 7, nodes=4)).run_fault(42)
@@ -129,6 +131,7 @@ def test_failures_at_an_unstable_node_are_no_outage_and_are_not_dismissed() -> N
     }
 
 
+@pytest.mark.long
 @slow
 def test_a_period_does_not_hide_discarded_writes() -> None:
     cluster = WatchedCluster(Scenario("flap", 8, "n1", nodes=3, architecture="failover"))
@@ -145,6 +148,7 @@ def test_a_period_does_not_hide_discarded_writes() -> None:
     assert len(sections) > 1
 
 
+@pytest.mark.long
 @slow
 @pytest.mark.parametrize("is_read", [False, True])
 def test_a_group_behind_a_flapping_uplink_is_named_and_marked(is_read) -> None:
@@ -220,6 +224,7 @@ def test_only_related_lapses_form_a_period(lapses, subjects) -> None:
     assert [each.nodes for each in unstable_periods(ClusterView(), lapses)] == subjects
 
 
+@pytest.mark.slow
 def test_a_node_that_has_dropped_its_stalls_blames_no_link() -> None:
     cluster = WatchedCluster(Scenario("cut", node="n3", nodes=3)).run_fault(15)
     assert recent_periods(cluster.view, cluster.now)
@@ -230,6 +235,7 @@ def test_a_node_that_has_dropped_its_stalls_blames_no_link() -> None:
     assert {each.cause for each in lapses} == {"excused"}
 
 
+@pytest.mark.slow
 def test_only_the_own_dashboard_omits_the_restarts_of_a_demo() -> None:
     cluster = WatchedCluster(Scenario("none", nodes=3, profile="interactive"))
     for _ in range(3):

@@ -88,6 +88,7 @@ def recorded(module: Atom, name: Atom, fields: list[tuple[Atom, Term]], flags: i
 terms = st.recursive(cast("st.SearchStrategy[Term]", flat), deeper, max_leaves=20)
 
 
+@pytest.mark.slow
 @given(terms)
 def test_arbitrary_term_round_trips(term: Term) -> None:
     raw = encode_term(term)
@@ -201,6 +202,7 @@ def fuzz(seed: int, count: int) -> tuple[int, int]:
     return good, bad
 
 
+@pytest.mark.slow
 def test_corrupt_input_decodes_or_raises_term_error() -> None:
     good, bad = fuzz(1, 20_000)
     assert good > 2_000
@@ -208,6 +210,7 @@ def test_corrupt_input_decodes_or_raises_term_error() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_corrupt_input_decodes_or_raises_term_error_in_a_long_run() -> None:
     good, bad = fuzz(2, 200_000)
     assert good > 20_000
@@ -222,6 +225,8 @@ io:put_chars([io_lib:format("~2.16.0b", [B]) || <<B>> <= term_to_binary(Terms)])
 """
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 @pytest.mark.skipif(not ERLANG, reason="Erlang is not installed")
 async def test_terms_encoded_by_erlang_are_decoded() -> None:

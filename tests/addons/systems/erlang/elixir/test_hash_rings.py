@@ -137,6 +137,8 @@ async def test_inspector_removes_only_its_own_name_from_rings_that_start_late(ap
         await node.until(members(rings[1]), f"['{A}']")
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 async def test_name_is_removed_before_an_orderly_disconnection(application, monkeypatch):
     monkeypatch.setattr("masterless_addons.systems.erlang.hash_rings.WATCH_DISCONNECT", calls.NODES)
     node = await application.node(A)
@@ -178,6 +180,8 @@ def test_only_the_inspectors_own_name_can_be_removed():
         )
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.parametrize(
     ("ring", "shown"), [("carts", ":carts"), ("'Elixir.Shop'", ':"Elixir.Shop"')]
 )

@@ -105,6 +105,7 @@ def test_suggested_connection_starts_at_the_node_that_can_open_it():
     assert connect_advice(answers, ["a@h"], ["b@h"]) == "net_kernel:connect_node('a@h') on b@h"
 
 
+@pytest.mark.slow
 async def test_checks_without_data_are_reported_as_skipped():
     def answers(call):
         is_refused = call[2][:1] in (("atom_count",), ("global_locks",))

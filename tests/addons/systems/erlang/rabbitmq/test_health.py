@@ -67,6 +67,7 @@ async def test_recorded_state_has_only_rabbitmq_findings(state):
     assert summary(await replay(state)) == EXPECTED[state]
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_wording():
     findings = [(state, f) for state in EXPECTED for f in findings_for(await replay(state))]
@@ -185,6 +186,7 @@ def requirements(answers):
     return {r.subject: (r.needed, *r.nodes) for r in evidence_for(answers).requirements}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("state", EXPECTED)
 async def test_members_are_known_and_every_response_is_understood(state):
     assert evidence_for(await replay(state)).members == NAMES
@@ -382,6 +384,7 @@ async def test_commands_for_long_names_have_the_option():
     assert f"--longnames -n {MQ3}" in findings_for(answers)[0].next_step
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("state", ["healthy", "khepri_healthy"])
 async def test_each_missing_or_unknown_response_is_a_skipped_check(state):
     responses = load(state)[MQ1]

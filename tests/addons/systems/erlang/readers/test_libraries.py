@@ -246,6 +246,7 @@ def test_mutating_or_revealing_calls_are_forbidden(question: RemoteCall) -> None
         encode_call(question, MYSELF, ErlangRef(MYSELF.node, 4, (1, 0, 0)))
 
 
+@pytest.mark.slow
 async def test_libraries_are_read_over_a_connection() -> None:
     others = plain(A)
 

@@ -223,6 +223,7 @@ async def test_message_that_was_cut_off_between_fragments_is_lost(link: Link) ->
     assert link.outcomes[link.find("send", ":add").id] == ["lost"]
 
 
+@pytest.mark.slow
 async def test_skipped_reply_is_never_reported_as_missing(link: Link) -> None:
     for stream, build in ((link.out, call), (link.back, reply), (link.out, demonitor)):
         link.write(stream, b"".join(map(build, range(1_000))))
@@ -303,6 +304,7 @@ async def test_full_queue_gives_up_only_the_busy_stream(link: Link) -> None:
     assert link.totals[0].links[0].bytes == link.out.sent_bytes
 
 
+@pytest.mark.slow
 async def test_message_of_100_mb_needs_little_memory(link: Link) -> None:
     size, piece = 100_000_000, bytes(50_000)
     start = b"\x83D\0" + body((22, CLIENT, SERVER)) + b"m" + size.to_bytes(4)
@@ -356,6 +358,7 @@ async def test_kill_belongs_to_global_only_while_it_resolves_names(link: Link) -
     assert kills == [(":cart", ":global"), (":cart", ""), ("", "")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 async def test_damaged_streams_raise_only_term_errors(
     monkeypatch: pytest.MonkeyPatch, seed: int

@@ -7,6 +7,7 @@ import pytest
 from tests.addons.systems.redis.scenarios import access
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", access.wrong_announced_port.variants)
 async def test_master_that_announces_a_closed_port_is_unreachable_for_clients(variant: str) -> None:
     seen = await access.wrong_announced_port.last(variant)
@@ -15,6 +16,7 @@ async def test_master_that_announces_a_closed_port_is_unreachable_for_clients(va
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("variant", access.busy_master.variants)
 async def test_busy_master_is_reported_at_once_and_while_it_lasts(variant: str) -> None:
     for seen in await access.busy_master.run(variant):
@@ -22,6 +24,7 @@ async def test_busy_master_is_reported_at_once_and_while_it_lasts(variant: str) 
         assert f"{variant.upper()} KILL" in seen.diagnosis()
 
 
+@pytest.mark.slow
 async def test_busy_master_that_is_marked_dead_is_not_to_be_started() -> None:
     """A Lua script blocks the cluster bus for its first 5 seconds, so peers can mark a running
     master as failed.
@@ -36,6 +39,7 @@ async def test_busy_master_that_is_marked_dead_is_not_to_be_started() -> None:
     assert not seen.finding.first_step, "there is no second step"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variant", "subcode"), [("none", "password-required"), ("wrong", "password-differs")]
 )
@@ -45,10 +49,12 @@ async def test_nodes_with_different_passwords_are_an_alarm(variant: str, subcode
     assert "out-of-reach/login-rejected" in seen.diagnoses
 
 
+@pytest.mark.slow
 async def test_rejected_user_is_no_alarm_because_clients_may_use_another() -> None:
     assert not (await access.different_passwords.last("user")).status.reasons
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", access.replica_removed.variants)
 async def test_removed_replica_has_left_and_is_no_alarm(variant: str) -> None:
     """After `redis-cli --cluster del-node`, the node keeps running and no peer knows it."""
@@ -59,11 +65,13 @@ async def test_removed_replica_has_left_and_is_no_alarm(variant: str) -> None:
     assert after.poll.failures.keys() == after.poll.silent.keys()
 
 
+@pytest.mark.slow
 async def test_listed_node_that_is_in_no_cluster_is_an_alarm() -> None:
     seen = await access.listed_node_in_no_cluster.last()
     seen.expect("member-away/not-in-cluster", "", "127.0.0.1:27505")
 
 
+@pytest.mark.slow
 async def test_missing_permissions_are_an_alarm_only_if_all_clients_lack_them() -> None:
     *harmless, denied, later, _, served = await access.clients_lack_permissions.run()
     assert [seen.diagnoses for seen in harmless] == [[], [], []]

@@ -18,6 +18,8 @@ from tui.status.health.verdict import brief_verdict
 from tui.status.state.node_states import NOT_READY, node_states
 from tui.status.text.incident_summary import summary
 
+pytestmark = pytest.mark.slow
+
 LOADING = ErrorReply("LOADING Redis is loading the dataset in memory")
 BUSY = ErrorReply("BUSY Redis is busy running a script.")
 

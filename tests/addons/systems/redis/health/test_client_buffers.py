@@ -43,6 +43,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Recorded:
     return Recorded(monkeypatch, "filled")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fields", "port"),
     [
@@ -58,28 +59,33 @@ async def test_no_notice_unless_client_buffers_fill_a_master(cluster, fields, po
     assert not await findings_with(cluster, fields, port)
 
 
+@pytest.mark.slow
 async def test_notice_gives_the_buffers_and_the_evicted_keys(cluster) -> None:
     (notice,) = await findings_with(cluster, BUFFERS)
     assert (notice.subcode, notice.nodes, notice.alarm) == ("client-buffers", ("r7801",), False)
     assert re.findall(r"\b\d[\d,.]+\d", notice.cause) == ["70.0", "100.0", "2,998"]
 
 
+@pytest.mark.slow
 async def test_notice_stays_after_evictions_have_freed_some_memory(cluster) -> None:
     (notice,) = await findings_with(cluster, BUFFERS | {"used_memory": 80 * MB})
     assert notice.subcode == "client-buffers"
 
 
+@pytest.mark.slow
 async def test_buffers_are_not_blamed_if_the_data_alone_exceeds_the_limit(cluster) -> None:
     (alarm,) = await findings_with(cluster, NO_EVICTION | BUFFERS | {"used_memory": 171 * MB})
     assert "delete" in alarm.next_step
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("overhead_mb", "size"), [(70, "29.0 MB"), (100, "0.0 MB")])
 async def test_buffers_are_not_shown_as_data(cluster, overhead_mb, size) -> None:
     await findings_with(cluster, BUFFERS | {"used_memory_overhead": overhead_mb * MB})
     assert ("data", size) in cluster.observations[-1].poll.rows["r7801"].extras
 
 
+@pytest.mark.slow
 async def test_deleting_keys_is_advised_only_if_data_fills_the_memory(cluster) -> None:
     (alarm,) = await findings_with(cluster, NO_EVICTION)
     assert "delete" in alarm.next_step

@@ -65,6 +65,7 @@ async def test_first_poll_distinguishes_a_sync_loop_from_one_sync(
     assert (await observe(cluster)).diagnoses == ["copies-missing/resync-loop"] * is_loop
 
 
+@pytest.mark.slow
 async def test_sync_loop_is_reported_until_the_link_stays_up(session: Session) -> None:
     cluster = play(session, "filled")
     master, replica = info_of(cluster, 7801), info_of(cluster, 7804)
@@ -77,6 +78,7 @@ async def test_sync_loop_is_reported_until_the_link_stays_up(session: Session) -
     assert (await observe(cluster, 5)).diagnoses == []
 
 
+@pytest.mark.slow
 async def test_pause_is_found_without_a_waiting_client(session: Session) -> None:
     cluster = play(session, "filled")
     session.cleanup.push_async_callback(cluster.adapter.close)
@@ -118,6 +120,7 @@ async def test_recent_start_does_not_displace_the_note_about_an_empty_restart(
     assert (seen.status.reasons, seen.status.verified) == ([], False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keys", ["keys=900,expires=0", "keys=900,expires=900,avg_ttl=86400000"])
 async def test_loss_is_reported_after_all_nodes_were_down(session: Session, keys: str) -> None:
     cluster = play(session, "all_filled")
@@ -221,6 +224,8 @@ async def test_suggested_commands_repair_a_real_cluster(servers: Servers) -> Non
         await healthy()
 
 
+@pytest.mark.slow
+@pytest.mark.smoke
 @pytest.mark.real
 @needs_redis
 async def test_real_replica_without_cluster_mode_names_its_master(servers: Servers) -> None:

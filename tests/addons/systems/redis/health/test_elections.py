@@ -79,6 +79,7 @@ async def test_stalled_replica_might_be_elected_when_its_link_closes(monkeypatch
     assert "r7004 might take over" in (await cluster.look()).reasons[0].cause
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("age_s", "factor"), [(40, 10), (-1, 0)])
 async def test_master_of_an_expired_or_empty_copy_must_not_stop(monkeypatch, age_s, factor) -> None:
     cluster = Recorded(monkeypatch, "filled")
@@ -88,6 +89,7 @@ async def test_master_of_an_expired_or_empty_copy_must_not_stop(monkeypatch, age
     assert predict_outage(cluster.view, cluster.at, ["r7801"]).outcome == "fails"
 
 
+@pytest.mark.slow
 async def test_master_that_hears_no_request_for_votes_is_not_a_voter() -> None:
     seen = await blocked_bus_port.last()
     seen.expect("links-missing/bus-blocked", "r7802")
@@ -96,6 +98,7 @@ async def test_master_that_hears_no_request_for_votes_is_not_a_voter() -> None:
     assert predict_outage(seen.view, seen.poll.at, ["r7803"]).outcome == "fails"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("silent", "observer", "ahead_s", "outcome"),
     [(7802, 7806, 0, "fails"), (7806, 7802, 0, "fails"), (7802, 7801, 0, "safe"), (7802, 7806, 18, "safe")],

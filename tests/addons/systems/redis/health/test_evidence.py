@@ -153,6 +153,7 @@ async def test_master_that_responds_is_not_to_be_started(monkeypatch: pytest.Mon
     assert poll.findings[0].subcode.endswith("check-bus")
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_fix_is_withheld_while_a_master_is_absent(monkeypatch: pytest.MonkeyPatch) -> None:
     poll = await poll_after(
@@ -165,6 +166,7 @@ async def test_fix_is_withheld_while_a_master_is_absent(monkeypatch: pytest.Monk
     assert step.startswith("reach r7803 first")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variant", "wait"), [("eligible", "election"), ("dead_replica", "restart")]
 )

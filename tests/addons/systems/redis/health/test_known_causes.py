@@ -24,6 +24,7 @@ async def lead(cluster: Recorded, seconds: float = 0.1) -> str:
     return (await cluster.look(seconds)).reasons[0].subcode
 
 
+@pytest.mark.slow
 async def test_failover_is_overdue_only_from_the_return_of_the_majority(monkeypatch) -> None:
     reschedule(monkeypatch, RedisAdapter, retry_s=0)
     cluster = Recorded(monkeypatch, master_died(90, third_flags=",fail"))
@@ -76,18 +77,21 @@ async def failover_during_migration(patch: pytest.MonkeyPatch, direction: str):
     return cluster.observations[-1]
 
 
+@pytest.mark.slow
 async def test_dead_target_of_a_migration_makes_its_slot_unreadable(monkeypatch) -> None:
     seen = await failover_during_migration(monkeypatch, "->-")
     seen.expect("move-stuck/target-down", "r7801 r7802", "slot 7 ", must_start="r7802")
     assert 0 <= seen.finding.next_step.find("r7802") < seen.finding.next_step.find("--cluster fix")
 
 
+@pytest.mark.slow
 async def test_dead_source_of_a_migration_is_started_before_the_fix(monkeypatch) -> None:
     seen = await failover_during_migration(monkeypatch, "-<-")
     (step,) = (each.next_step for each in seen.poll.findings if each.code == "move-stuck")
     assert 0 <= step.find("r7802") < step.find("--cluster fix")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_loading", [False, True])
 async def test_loading_explains_unanswered_pings(monkeypatch, is_loading) -> None:
     cluster = Recorded(monkeypatch, "filled")

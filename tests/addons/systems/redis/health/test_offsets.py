@@ -32,6 +32,7 @@ async def diagnose(cluster: Recorded) -> tuple[list[str], str]:
     return [reason.subcode for reason in status.reasons], outcome
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("master", "replica", "alarms", "outcome"),
     [
@@ -95,6 +96,7 @@ async def test_disabled_persistence_makes_a_stop_unsafe(cluster: Recorded) -> No
     assert [each.nodes for each in notices if each.subcode == "no-persistence"] == [["r7801"]]
 
 
+@pytest.mark.slow
 async def test_the_persistence_warning_keeps_a_master_that_is_down(cluster: Recorded) -> None:
     cluster.answers[MASTER].info["save"] = ""
     await diagnose(cluster)
@@ -136,6 +138,7 @@ async def test_sync_loop_of_an_older_replica_suggests_an_upgrade(cluster: Record
     assert reason.next_step.startswith("upgrade r7804")
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_rows_events_and_checks_all_show_an_outdated_replica(cluster: Recorded) -> None:
     cluster.answers[MASTER].info["master_repl_offset"] = "1001"
@@ -163,6 +166,7 @@ async def test_prediction_limits_the_loss_only_with_a_current_replica(cluster, o
     assert not any("assum" in line for line in lines), "only a safe stop rests on assumptions"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("in_progress", ["0", "1"])
 async def test_replica_is_not_syncing_from_a_master_that_is_down(cluster, in_progress) -> None:
     never_synced = {"master_sync_in_progress": in_progress, "master_link_down_since_seconds": "-1"}
@@ -176,6 +180,7 @@ async def test_replica_is_not_syncing_from_a_master_that_is_down(cluster, in_pro
     assert ring_state(cluster.observations[-1].scene).conditions["r7804"] == "doubtful"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("transfer", "label", "alarms"),
     [
@@ -205,6 +210,7 @@ async def test_disconnected_replica_is_outdated_even_if_no_client_writes(cluster
     assert outdated_replicas(cluster.view)["r7804"].label == "outdated"
 
 
+@pytest.mark.slow
 async def test_diagnosis_has_a_green_mark_only_while_the_cluster_is_healthy(cluster):
     def heading() -> str:
         lines = paint_screen("overview", cluster.observations[-1].scene, 120, 36).lines()

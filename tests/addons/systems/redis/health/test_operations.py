@@ -113,6 +113,7 @@ async def test_failed_replica_has_a_state_and_a_next_step(
     assert "partition" not in "".join(lines)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", ["eligible", "two_dead"])
 async def test_narrowest_verdict_starts_with_the_outage(variant: str) -> None:
     seen = await outages.dead_master.last(variant)
@@ -134,6 +135,7 @@ async def test_failover_is_expected_only_if_the_replica_reaches_the_voters(
     assert reason.must_start == ([] if reaches_voters else ["r7801"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("master_host", ["127.0.0.1", "127.0.0.9"])
 async def test_replica_that_tries_an_old_address_gets_a_step(monkeypatch, master_host) -> None:
     cluster = Recorded(monkeypatch, "linkdown")
@@ -142,6 +144,7 @@ async def test_replica_that_tries_an_old_address_gets_a_step(monkeypatch, master
     assert ("CLUSTER REPLICATE" in step) == (master_host != "127.0.0.1")
 
 
+@pytest.mark.slow
 async def test_blocked_route_is_not_an_outage(monkeypatch) -> None:
     cluster = Recorded(monkeypatch, "filled")
     await cluster.look()
@@ -151,6 +154,7 @@ async def test_blocked_route_is_not_an_outage(monkeypatch) -> None:
     assert ([reason.subcode for reason in result.reasons], result.verified) == ([], False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("offset", "alarms"), [(900, []), (5, ["replica-behind"])])
 async def test_master_shows_the_lag_of_an_unreachable_replica(monkeypatch, offset, alarms) -> None:
     cluster = Recorded(monkeypatch, "filled")

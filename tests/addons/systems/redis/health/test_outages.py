@@ -55,6 +55,7 @@ HEALTHY: dict[str, list[str]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ALARMS)
 async def test_first_finding_is_the_effect_on_clients(case: str) -> None:
     diagnosis, nodes, must_start, datum = ALARMS[case]
@@ -64,6 +65,7 @@ async def test_first_finding_is_the_effect_on_clients(case: str) -> None:
     assert seen.finding.clients_served == (seen.finding.code == "copies-missing")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ALARMS)
 async def test_status_log_and_screens_show_the_same_verdict(case: str) -> None:
     seen = await outages.recording.last(case)
@@ -79,6 +81,7 @@ async def test_status_log_and_screens_show_the_same_verdict(case: str) -> None:
     assert seen.finding.impact in seen.diagnosis()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", HEALTHY)
 async def test_unusual_but_healthy_cluster_raises_no_alarm(case: str) -> None:
     seen = await outages.recording.last(case)
@@ -87,12 +90,14 @@ async def test_unusual_but_healthy_cluster_raises_no_alarm(case: str) -> None:
     assert len(seen.status.nodes) == 3
 
 
+@pytest.mark.slow
 async def test_addresses_behind_nat_are_unreachable_and_not_refused() -> None:
     seen = await outages.recording.last("nat")
     assert seen.poll.failures == {"r8892": "unreachable", "r8893": "unreachable"}
     assert seen.finding.nodes == ("r8892", "r8893")
 
 
+@pytest.mark.slow
 async def test_valkey_is_called_valkey_everywhere() -> None:
     seen = await outages.recording.last("valkey_moving")
     assert {node.says["zone"] for node in seen.status.nodes} == {"eu-1a"}
@@ -102,6 +107,7 @@ async def test_valkey_is_called_valkey_everywhere() -> None:
     assert "Redis" not in screen
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variant", "subcode", "nodes"),
     [
@@ -137,6 +143,7 @@ async def test_master_whose_replica_has_keys_is_started_only_with_data() -> None
     assert "TAKEOVER" in seen.diagnosis()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variant", "step", "hung"),
     [("replica", "resume-first", "r7004"), ("master", "resume", "r7002")],
@@ -150,6 +157,7 @@ async def test_hung_process_is_resumed_before_any_node_is_started(
     assert all(f"resume {hung}" in seen.diagnosis(width) for width in (120, 80))
 
 
+@pytest.mark.slow
 async def test_hung_master_is_resumed_before_a_start_restores_the_quorum(monkeypatch) -> None:
     cluster = Recorded(monkeypatch, "filled")
     await cluster.look()
@@ -166,6 +174,7 @@ async def test_master_that_never_had_a_replica_raises_no_alarm() -> None:
     assert "r7002" in seen.status.verdict
 
 
+@pytest.mark.slow
 async def test_stopped_master_is_reported_before_its_peers_notice() -> None:
     before, after = await outages.master_stops.run()
     assert before.status.fine
@@ -173,6 +182,7 @@ async def test_stopped_master_is_reported_before_its_peers_notice() -> None:
     assert after.poll.failures == {"r7803": "refused"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variant", "subcode", "kind"),
     [
@@ -190,17 +200,20 @@ async def test_running_master_that_serves_no_new_client_is_an_alarm(
     assert seen.poll.failures == {"r7803": kind}
 
 
+@pytest.mark.slow
 async def test_node_that_rejects_the_password_has_not_failed() -> None:
     seen = await outages.master_fails.last("password")
     seen.expect("out-of-reach/login-rejected", "r7803")
     assert seen.poll.failures == {"r7803": "auth"}
 
 
+@pytest.mark.slow
 async def test_master_that_lacks_its_own_slots_is_not_reported_as_cut_off() -> None:
     seen = await outages.master_lacks_own_slots.last()
     seen.expect("queries-refused/own-slots-missing", "r7802", "6000-6002", "ADDSLOTSRANGE")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", outages.forgotten_master.variants)
 async def test_slots_of_a_forgotten_master_are_not_to_be_reassigned(variant: str) -> None:
     """If `redis-cli --cluster fix` runs on a node that has forgotten a master, it reassigns that
@@ -214,6 +227,7 @@ async def test_slots_of_a_forgotten_master_are_not_to_be_reassigned(variant: str
     assert not re.search("--cluster|ADDSLOTS", later.text)
 
 
+@pytest.mark.slow
 async def test_advice_warns_that_an_unsaved_master_may_lose_its_keys() -> None:
     unsaved, saved = await outages.dead_master_without_snapshot.run()
     start = f"{DOWN}-no-candidate-start"
@@ -222,12 +236,14 @@ async def test_advice_warns_that_an_unsaved_master_may_lose_its_keys() -> None:
     saved.expect(start, "r27182", must_start="r27182")
 
 
+@pytest.mark.slow
 async def test_only_step_for_a_loading_master_is_to_wait() -> None:
     seen = await outages.dead_master_loads_data.last()
     seen.expect(f"{DOWN}-no-candidate-wait", "r27182", must_start="r27182")
     assert not seen.finding.first_step, "there is no second step"
 
 
+@pytest.mark.slow
 async def test_master_that_recovers_later_than_its_peers_is_reported_at_once() -> None:
     all_down, one_down = await outages.one_master_recovers_late.run()
     assert all_down.status.reasons[1].subcode == "cluster-down-rejoin-delay"
@@ -235,23 +251,27 @@ async def test_master_that_recovers_later_than_its_peers_is_reported_at_once() -
     assert (rejecting.subcode, rejecting.nodes) == ("rejoin-delay", ["r27141"])
 
 
+@pytest.mark.slow
 async def test_replica_with_keys_is_to_replace_a_reset_master() -> None:
     seen = await outages.reset_master_with_full_replica.last()
     seen.expect("queries-refused/reset-takeover", "r27123", "r27126", "992")
 
 
+@pytest.mark.slow
 async def test_unknown_address_is_reported_unless_it_may_be_a_stopped_node() -> None:
     healthy, one_stopped = await outages.unknown_address.run()
     healthy.expect("member-away/unknown-address", "", "127.0.0.1:7899")
     assert "7899" not in one_stopped.text
 
 
+@pytest.mark.slow
 async def test_two_clusters_in_one_address_are_distinguished() -> None:
     seen = await outages.two_clusters.last()
     seen.expect("owners-disagree/two-clusters", "r23101 r7801")
     assert "owners-disagree/several-masters" not in seen.diagnoses
 
 
+@pytest.mark.slow
 async def test_long_names_are_reported_in_full() -> None:
     seen = await outages.long_host_names.last()
     assert seen.status.nodes[0].name == "shop-1.shop.prod.svc.example.com"
@@ -272,6 +292,7 @@ async def test_stopped_master_without_replica_must_be_started_at_once() -> None:
     )
 
 
+@pytest.mark.slow
 async def test_stopped_replica_is_named() -> None:
     before, after = await outages.replica_stops.run()
     assert before.status.fine
@@ -286,6 +307,7 @@ async def test_stopped_replica_cannot_take_over() -> None:
     seen.expect(f"{DOWN}-no-candidate-start-with-data", "r7002", "r7004", must_start="r7002")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", outages.replica_rejected_by_master.variants)
 async def test_replica_rejected_by_its_master_does_not_count_as_a_copy(variant: str) -> None:
     first, broken, repaired = await outages.replica_rejected_by_master.run(variant)
@@ -295,6 +317,7 @@ async def test_replica_rejected_by_its_master_does_not_count_as_a_copy(variant: 
     assert repaired.status.fine
 
 
+@pytest.mark.slow
 async def test_dead_promoted_replica_must_be_started() -> None:
     seen = await outages.promoted_replica_dead.last()
     seen.expect(f"{DOWN}-no-candidate-start", "r7304", must_start="r7304")
@@ -305,6 +328,7 @@ async def test_dead_promoted_replica_must_be_started() -> None:
     assert all(seen.finding.next_step in seen.diagnosis(width) for width in (120, 80))
 
 
+@pytest.mark.slow
 async def test_takeover_is_advised_only_while_replicas_have_keys() -> None:
     full, empty = await outages.two_dead_masters.run()
     full.expect(f"{DOWN}-too-few-voters-start-or-takeover", "r29101", "506", must_start="r29101")
@@ -313,6 +337,7 @@ async def test_takeover_is_advised_only_while_replicas_have_keys() -> None:
     assert "TAKEOVER" not in empty.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", outages.only_replicas_respond.variants)
 async def test_every_width_warns_that_the_replicas_have_the_keys(variant: str) -> None:
     seen = await outages.only_replicas_respond.last(variant)
@@ -334,12 +359,14 @@ async def test_masters_miss_a_copy_only_if_they_were_promoted() -> None:
     )
 
 
+@pytest.mark.slow
 async def test_masters_that_died_together_are_not_paired_with_successors() -> None:
     seen = await outages.masters_died_together.last()
     seen.expect("copies-missing/several-promoted", "r27501 r27504 r27502 r27506", "0-10922")
     assert "copies-missing/promoted" not in seen.diagnoses
 
 
+@pytest.mark.slow
 async def test_paused_master_is_distinguished_from_a_hung_master() -> None:
     hung, paused = await outages.hung_master_turns_out_paused.run()
     hung.expect("queries-refused/master-hung-unnoticed", "r7803")
@@ -347,6 +374,7 @@ async def test_paused_master_is_distinguished_from_a_hung_master() -> None:
     assert "CLIENT PAUSE" in paused.diagnosis()
 
 
+@pytest.mark.slow
 async def test_alarm_ends_when_a_hung_master_responds_again() -> None:
     hung, recovered = await outages.hung_master_recovers.run()
     hung.expect("queries-refused/master-hung-unnoticed", "r7803", "10923-16383")
@@ -361,6 +389,7 @@ async def test_shard_whose_replica_has_the_keys_is_repaired_first() -> None:
     assert not any(node.filling for node in seen.status.nodes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", outages.new_node_at_master_address.variants)
 async def test_new_node_at_a_masters_address_is_stopped_first(variant: str) -> None:
     """The advice must stop the new node first. If the replica were resumed first, it would
@@ -376,6 +405,7 @@ async def test_new_node_at_a_masters_address_is_stopped_first(variant: str) -> N
     assert all(finding.short_step in seen.diagnosis(width) for width in (120, 80))
 
 
+@pytest.mark.slow
 async def test_replica_that_copied_a_new_node_has_no_keys_left() -> None:
     seen = await outages.replica_copied_new_node.last()
     seen.expect(
@@ -384,6 +414,7 @@ async def test_replica_that_copied_a_new_node_has_no_keys_left() -> None:
     assert "r23605" in seen.diagnosis()
 
 
+@pytest.mark.slow
 async def test_lag_of_a_replica_precedes_its_size_because_status_omits_later_details(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -399,6 +430,7 @@ async def test_lag_of_a_replica_precedes_its_size_because_status_omits_later_det
         assert labels.index("behind its master") < labels.index("data")
 
 
+@pytest.mark.slow
 async def test_dead_nodes_keep_their_role_and_their_slots() -> None:
     seen = await outages.recording.last("threedead")
     dead = {node.name: node for node in seen.status.nodes if not node.reporting}
@@ -409,6 +441,7 @@ async def test_dead_nodes_keep_their_role_and_their_slots() -> None:
     assert [rows[name][2] for name in ("node", "r7802", "r7805")] == ["slots", "33%", "-"]
 
 
+@pytest.mark.slow
 async def test_unfinished_creation_is_not_called_two_clusters() -> None:
     seen = await outages.unfinished_creation.last()
     assert seen.diagnoses == ["queries-refused/masters-unmet"]
@@ -416,6 +449,7 @@ async def test_unfinished_creation_is_not_called_two_clusters() -> None:
     assert shares == pytest.approx(dict.fromkeys(("r7001", "r7002", "r7003"), 1 / 3), abs=0.01)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", outages.half_forgotten_replica.variants)
 async def test_half_forgotten_node_must_be_forgotten_everywhere(variant: str) -> None:
     seen = await outages.half_forgotten_replica.last(variant)
@@ -424,6 +458,7 @@ async def test_half_forgotten_node_must_be_forgotten_everywhere(variant: str) ->
         assert len({row.ring.digest for row in seen.poll.rows.values()}) == 1
 
 
+@pytest.mark.slow
 async def test_slow_master_is_not_healthy_but_changes_no_exit_status() -> None:
     seen = await outages.slow_master.last()
     seen.expect("node-silent/member-slow", "r7802")

@@ -9,6 +9,7 @@ from tests.addons.systems.redis.scenarios import writes
 from tests.addons.systems.redis.scenarios.writes import open_between
 
 
+@pytest.mark.slow
 async def test_stuck_slot_is_fixed_at_a_node_that_knows_all_masters() -> None:
     seen = await writes.stuck_slot_with_forgotten_master.last()
     (stuck,) = (finding for finding in seen.view.adapter_findings if finding.code == "move-stuck")
@@ -22,6 +23,7 @@ async def test_master_with_too_few_replicas_rejects_writes() -> None:
     too_few.expect("writes-refused/noreplicas", "r7801", "0-5460", " 1 ", " 2 ")
 
 
+@pytest.mark.slow
 async def test_shards_with_the_same_error_name_their_own_replicas() -> None:
     seen = await writes.two_shards_lack_replicas.last()
     first, second = (f for f in seen.view.adapter_findings if f.subcode == "noreplicas")
@@ -30,6 +32,7 @@ async def test_shards_with_the_same_error_name_their_own_replicas() -> None:
     assert ("0-5460" in first.impact, "10923-16383" in second.impact) == (True, True)
 
 
+@pytest.mark.slow
 async def test_full_master_is_named_on_a_small_screen() -> None:
     seen = await writes.full_master.last()
     seen.expect("writes-refused/oom", "r7802", "0-3000", "5461-10922", "1.8 MB", "1.0 MB")
@@ -37,6 +40,7 @@ async def test_full_master_is_named_on_a_small_screen() -> None:
     assert [node.name for node in seen.status.nodes if node.label == "refusing"] == ["r7802"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variant", "subcode"),
     [
@@ -58,6 +62,7 @@ async def test_full_master_rejects_writes_only_if_it_can_evict_nothing(variant: 
     assert evictable.status.fine
 
 
+@pytest.mark.slow
 async def test_status_waits_to_see_whether_the_count_of_rejected_writes_grows() -> None:
     """The ACL user can't read `min-replicas-to-write`, so only the count of rejected writes reveals
     the problem.
@@ -68,6 +73,7 @@ async def test_status_waits_to_see_whether_the_count_of_rejected_writes_grows() 
     assert not later.poll.unsettled
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", writes.client_pause.variants)
 async def test_paused_writes_are_an_alarm_only_if_the_pause_lasts(variant: str) -> None:
     first, lasting, unpaused = await writes.client_pause.run(variant)
@@ -78,6 +84,7 @@ async def test_paused_writes_are_an_alarm_only_if_the_pause_lasts(variant: str) 
     assert unpaused.status.fine, "BLPOP waits for a key"
 
 
+@pytest.mark.slow
 async def test_status_waits_for_the_next_write_after_a_client_pause() -> None:
     first, _, retried = await writes.write_retried_during_pause.run()
     assert (first.status.fine, first.poll.unsettled) == (True, True)
@@ -85,6 +92,7 @@ async def test_status_waits_for_the_next_write_after_a_client_pause() -> None:
     assert not retried.poll.unsettled
 
 
+@pytest.mark.slow
 async def test_running_reshard_is_distinguished_from_a_stuck_reshard() -> None:
     first, *_, moving, stuck = await writes.reshard_stalls.run()
     first.expect("slots-moving/open", "r7801 r7802", " 7 ")
@@ -100,6 +108,7 @@ async def test_reshard_is_reported_between_two_slots() -> None:
     assert seen.status.agree
 
 
+@pytest.mark.slow
 async def test_one_shot_poll_reports_a_slot_left_open_as_stuck(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
