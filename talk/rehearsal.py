@@ -27,7 +27,7 @@ from msgspec import Struct, field
 from cluster.atomic_files import replace_atomically
 from cluster.config import TimeUs
 from cluster.experiments.pairs.model import ExperimentRecord
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE
 from talk.deck.model import Deck

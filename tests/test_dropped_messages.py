@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.facts import MessageDropped
+from cluster.facts.node import MessageDropped
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, Config
 from cluster.effects import DeliverToListeners, DiskWrite, Response, Send
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.inputs import Input, Request, RequestId
 from cluster.messages import Packet
 from cluster.node import Node

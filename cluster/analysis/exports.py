@@ -28,7 +28,8 @@ from typing import Final, Literal, cast
 import msgspec
 from msgspec import Struct
 
-from cluster.facts import Fact, MessageReceived, MessageSent
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MessageReceived, MessageSent
 from cluster.values.key_names import key_label
 
 JepsenEnd = Literal["ok", "fail", "info"]

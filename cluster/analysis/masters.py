@@ -16,15 +16,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import TimeUs
-from cluster.facts import (
-    Fact,
-    NodeStarted,
-    ProcessObserved,
-    SnapshotTaken,
-    TermBegan,
-    TermEnded,
-    WritesDiscarded,
-)
+from cluster.facts.envelope import Fact
+from cluster.facts.node import NodeStarted, SnapshotTaken, TermBegan, TermEnded, WritesDiscarded
+from cluster.facts.observer import ProcessObserved
 from cluster.values.members import NOBODY, NodeId
 
 

@@ -18,10 +18,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import HLC_AHEAD_US_MAX, DurationUs, TimeUs
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import (
     HintsExpired,
-    Payload,
     PulseReported,
     SnapshotTaken,
     SuspicionConfirmed,

@@ -12,7 +12,7 @@ from collections.abc import Collection
 from typing import Final
 
 from cluster.config import DEMO
-from cluster.facts import SnapshotTaken
+from cluster.facts.node import SnapshotTaken
 from cluster.values.link_evidence import GAP_US
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import DiskUsage, RecentOperations, RoomCode

@@ -11,8 +11,8 @@ from typing import Literal
 
 from msgspec import Struct, field
 
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     HintsExpired,
     MemberChanged,
     MessageReceived,

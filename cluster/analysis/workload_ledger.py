@@ -16,7 +16,7 @@ from cluster.analysis.availability import OUTAGE_BOUND_US, AvailabilityTracker, 
 from cluster.analysis.history import ClientOperation
 from cluster.analysis.write_attempts import WriteAttempts
 from cluster.config import DurationUs, TimeUs
-from cluster.facts import WorkloadCounted, WritesAudited
+from cluster.facts.observer import WorkloadCounted, WritesAudited
 
 
 class WorkloadLedger:

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from cluster.analysis.availability import AvailabilityTracker
 from cluster.analysis.history import ClientOperation, OperationOutcome
 from cluster.config import SECOND
-from cluster.facts import WritesAudited, WritesCounted
+from cluster.facts.observer import WritesAudited, WritesCounted
 from cluster.values.members import NodeId
 from cluster.values.writes import NodeWrites, WriteSpan, WriteState
 

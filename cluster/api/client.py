@@ -29,7 +29,7 @@ from cluster.messages import (
 )
 from cluster.values.crdt import Update
 from cluster.values.members import Address
-from cluster.values.versions import Context
+from cluster.values.replicas import Context
 from cluster.wire import Deframer, MalformedMessageError, decode, encode_call, frame_client_calls
 
 TIMEOUT_S: Final = 6.0

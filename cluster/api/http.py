@@ -20,7 +20,7 @@ from cluster.analysis.totals import NodeTotals
 from cluster.api.preconditions import CONDITION_HEADERS, RequestPreconditions, parse_conditions
 from cluster.config import Config
 from cluster.effects import Response
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.inputs import Request
 from cluster.messages import BroadcastItem, Refusal, RoomRequest
 from cluster.store.operations import DataRequest

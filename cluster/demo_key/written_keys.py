@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND, TimeUs
 from cluster.demo_key.writer import is_own_value
-from cluster.facts import DisksAudited
+from cluster.facts.observer import DisksAudited
 from cluster.values.members import NodeId
-from cluster.values.versions import ReplicaJson
+from cluster.values.replicas import ReplicaJson
 
 KEYS_MAX: Final = 16
 """Number of the most recently written keys that are audited."""

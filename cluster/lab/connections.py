@@ -13,7 +13,7 @@ from cluster.lab.processes import NodeAddresses
 from cluster.messages import PutRequest, ReadResponse, WriteResponse
 from cluster.values.members import Address, NodeId
 from cluster.values.receipts import ID_BYTES, WriteId
-from cluster.values.versions import Context
+from cluster.values.replicas import Context
 
 PutResult = Literal["acknowledged", "refused", "maybe"]
 

@@ -29,7 +29,9 @@ from msgspec import Struct
 
 from cluster.config import ArchitectureName, ProfileName
 from cluster.errors import ExitStatus
-from cluster.facts import Fact, FaultInjected, ProcessObserved, RoomCounted
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FaultInjected
+from cluster.facts.observer import ProcessObserved, RoomCounted
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.connections import PeerConnections
 from cluster.lab.directory import stored_cluster_name

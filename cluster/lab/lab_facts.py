@@ -11,7 +11,7 @@ from typing import Final
 
 from cluster.config import TimeUs
 from cluster.errors import ClassifiedError
-from cluster.facts import Fact, Payload
+from cluster.facts.envelope import Fact, Payload
 from cluster.runtime import clock
 from cluster.values.members import NodeId
 

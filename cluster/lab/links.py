@@ -22,7 +22,7 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from cluster.api.http_client import LocalApiClient
-from cluster.facts import FaultHealed, FaultInjected
+from cluster.facts.node import FaultHealed, FaultInjected
 from cluster.lab.lab_facts import LabError, LabFactEmitter, OutcomeMessage
 from cluster.lab.processes import LabNode, LabNodes, await_node_response
 from cluster.lab.undo import UndoStack, UndoStep

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from cluster.facts import SnapshotTaken
+from cluster.facts.node import SnapshotTaken
 from cluster.values.members import NodeId
 
 

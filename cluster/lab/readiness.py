@@ -13,7 +13,7 @@ from cluster.config import (
     ArchitectureConfig,
     RingConfig,
 )
-from cluster.facts import SnapshotTaken
+from cluster.facts.node import SnapshotTaken
 from cluster.lab.processes import (
     LabNodes,
 )

@@ -15,7 +15,7 @@ from collections import deque
 from collections.abc import Callable
 
 from cluster.config import ArchitectureConfig
-from cluster.facts import MasterChosen, Outcome
+from cluster.facts.node import MasterChosen, Outcome
 from cluster.inputs import TimerKey
 from cluster.masters.forwarding import ForwardedRequests, ForwardingPolicy
 from cluster.messages import Relayed

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.facts import Outcome, RefusalCode
+from cluster.facts.node import Outcome, RefusalCode
 from cluster.membership.membership import Membership
 from cluster.messages import (
     GetRequest,

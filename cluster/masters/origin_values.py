@@ -43,8 +43,9 @@ from cluster.values.crdt import (
     merge_states,
 )
 from cluster.values.receipts import derive_write_id, find_receipts, interleave_receipts
+from cluster.values.replicas import Context
 from cluster.values.typed_records import decode_crdt_state, encode_crdt_state
-from cluster.values.versions import Context, Sibling, Versions, with_receipts
+from cluster.values.versions import Sibling, Versions, with_receipts
 
 _Joinable = Counter | AddWinsSet | FieldMap | Register
 _DISCARDED: Final = "discarded"

@@ -48,16 +48,9 @@ from cluster.store.operations import OpenOperations, Operation, WriteRequest
 from cluster.store.replica import UNVERIFIABLE_REPEAT
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.receipts import Receipt, ReceiptArchive, WriteId, issue_receipt
+from cluster.values.replicas import Context
 from cluster.values.typed_records import UpdateRejection, apply_crdt_update
-from cluster.values.versions import (
-    EMPTY,
-    Context,
-    Record,
-    Sibling,
-    Versions,
-    has_value,
-    with_receipts,
-)
+from cluster.values.versions import EMPTY, Record, Sibling, Versions, has_value, with_receipts
 
 
 class WriteStamp(NamedTuple):

@@ -22,8 +22,8 @@ from math import log, log10
 from msgspec import Struct
 
 from cluster.config import FLAPS_COUNTED_MAX, SECOND, MembershipConfig
-from cluster.facts import (
-    FactId,
+from cluster.facts.envelope import FactId
+from cluster.facts.node import (
     HealthChanged,
     HealthReason,
     MemberFlapped,

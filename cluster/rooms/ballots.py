@@ -28,7 +28,8 @@ from cluster.rooms.registry import RoomPlacement
 from cluster.store.placement import Placement
 from cluster.store.reads import Reads
 from cluster.values.members import LEFT
-from cluster.values.rooms import Acceptance, Fence, Token
+from cluster.values.room_records import Acceptance, Fence
+from cluster.values.rooms import Token
 from cluster.values.voters import StrictQuorum, Voters, VoterSets
 
 FENCES_MAX: Final = 8

@@ -12,9 +12,10 @@ from msgspec.structs import replace
 from cluster.messages import RoomHandoff
 from cluster.rooms.acquisition import RoomAcquisition
 from cluster.rooms.process import RoomProcess
+from cluster.values.replicas import Context
 from cluster.values.room_history import Changes, History, legacy_history
-from cluster.values.rooms import Checkpoint, RoomRecord, decode_checkpoint
-from cluster.values.versions import Context, join_contexts
+from cluster.values.room_records import Checkpoint, RoomRecord, decode_checkpoint
+from cluster.values.versions import join_contexts
 
 
 class Candidate(Struct, frozen=True):

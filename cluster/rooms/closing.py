@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.facts import RoomExited
+from cluster.facts.node import RoomExited
 from cluster.membership.membership import Membership
 from cluster.messages import (
     DeleteRequest,
@@ -25,6 +25,7 @@ from cluster.rooms.call_receipts import CallDeduplicator, add_dedup_receipt
 from cluster.rooms.process import QueuedMessage, RoomProcess
 from cluster.rooms.runner import FORGOTTEN_ATTEMPT, RoomRunner, refusal_for_failed_delete
 from cluster.store.operations import ClientResponse
+from cluster.values.replicas import Context
 from cluster.values.room_lineage import (
     Lineage,
     Openings,
@@ -33,8 +34,9 @@ from cluster.values.room_lineage import (
     merge_lineages,
     opening_of_request,
 )
-from cluster.values.rooms import NO_TOKEN, RoomRecord, Token, read_room_record, room_key
-from cluster.values.versions import Context, Versions, join_contexts
+from cluster.values.room_records import RoomRecord, read_room_record
+from cluster.values.rooms import NO_TOKEN, Token, room_key
+from cluster.values.versions import Versions, join_contexts
 
 
 class ClosedRooms:

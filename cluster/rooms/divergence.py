@@ -33,7 +33,8 @@ from cluster.rooms.runner import RoomRunner
 from cluster.values.room_history import Change, History
 from cluster.values.room_jobs import JobResult
 from cluster.values.room_lineage import Lineage
-from cluster.values.rooms import DIVERGED, DIVERGED_KIND, Checkpoint, RoomRecord, Token
+from cluster.values.room_records import Checkpoint, RoomRecord
+from cluster.values.rooms import DIVERGED, DIVERGED_KIND, Token
 
 DETAIL_CHARS_MAX: Final = 256
 MERGE_STALLS_MAX: Final = 3

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import reduce
 
-from cluster.facts import NameWon
+from cluster.facts.node import NameWon
 from cluster.outbox import Outbox
 from cluster.rooms.acquisition import RoomAcquisition
 from cluster.rooms.attempts import ClaimAttempts
@@ -23,7 +23,8 @@ from cluster.rooms.runner import RoomRunner
 from cluster.rooms.user_rooms import UserRooms
 from cluster.values.room_jobs import JobResult
 from cluster.values.room_lineage import merge_lineages
-from cluster.values.rooms import NO_TOKEN, RoomRecord, Token
+from cluster.values.room_records import RoomRecord
+from cluster.values.rooms import NO_TOKEN, Token
 from cluster.values.versions import Versions, join_contexts
 
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from cluster.facts import RoomExited
+from cluster.facts.node import RoomExited
 from cluster.messages import Refusal
 from cluster.outbox import Outbox
 from cluster.rooms.behaviour import CallbackResult, RoomTimer
@@ -27,6 +27,7 @@ from cluster.rooms.quarantine import FailureCounts, quarantine_message
 from cluster.rooms.reconcile import Resolution
 from cluster.rooms.runner import RoomRunner
 from cluster.values.receipts import Receipts
+from cluster.values.replicas import Context
 from cluster.values.room_jobs import (
     MEMORY_STATE_BYTES_MAX,
     REMINDERS_MAX,
@@ -35,8 +36,8 @@ from cluster.values.room_jobs import (
     RoomJob,
     failed_result,
 )
-from cluster.values.rooms import CallbackContext, Checkpoint, Durability
-from cluster.values.versions import Context
+from cluster.values.room_records import Checkpoint
+from cluster.values.rooms import CallbackContext, Durability
 
 
 class UserRooms:

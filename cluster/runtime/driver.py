@@ -32,7 +32,8 @@ from cluster.effects import (
     Send,
     SetTimer,
 )
-from cluster.facts import DropReason, Fact, MessageDropped, PulseReported
+from cluster.facts.envelope import Fact
+from cluster.facts.node import DropReason, MessageDropped, PulseReported
 from cluster.inputs import (
     AcceptLossCommand,
     Booted,

@@ -16,7 +16,8 @@ import msgspec
 
 from cluster.analysis.incidents.member_views import OBSERVED_KINDS, ElectionPayload
 from cluster.config import SECOND, SpreadConfig
-from cluster.facts import Fact, FactsLost, MasterChosen, WritesDiscarded, decode_fact
+from cluster.facts.envelope import Fact, decode_fact
+from cluster.facts.node import FactsLost, MasterChosen, WritesDiscarded
 from cluster.messages import BroadcastItem
 from cluster.values.members import EpochAndSeq, NodeId
 from cluster.values.snapshot import DroppedMessageCount

@@ -22,8 +22,8 @@ from time import localtime, monotonic, strftime
 from typing import TYPE_CHECKING, Final
 from weakref import finalize
 
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     MemberChanged,
     PersistFailed,
     RecordCorrupted,

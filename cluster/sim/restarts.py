@@ -21,7 +21,8 @@ from typing import Final
 
 from cluster.config import MS, SECOND
 from cluster.effects import DropRecord, Persist, Response
-from cluster.facts import Fact, SnapshotTaken
+from cluster.facts.envelope import Fact
+from cluster.facts.node import SnapshotTaken
 from cluster.inputs import SnapshotQuery
 from cluster.messages import GetRequest, Packet, PutRequest, WriteResponse
 from cluster.sim.cluster import SimulatedCluster

@@ -24,7 +24,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
 from cluster.effects import Response
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.messages import GetRequest, ReadResponse
 from cluster.sim.clients.keys import KeyClients, KeyOperationLog, MixedWorkloadClients
 from cluster.sim.clients.public import PublicClient

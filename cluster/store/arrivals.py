@@ -19,7 +19,8 @@ from cluster.config import (
     TimeUs,
 )
 from cluster.values.members import NodeId
-from cluster.values.versions import Arrival, ArrivalKind, Versions
+from cluster.values.replicas import Arrival, ArrivalKind
+from cluster.values.versions import Versions
 
 
 class ArrivalLog:

@@ -22,7 +22,7 @@ from msgspec import Struct
 
 from cluster.config import RepairConfig
 from cluster.effects import Records
-from cluster.facts import TreeRebuilt
+from cluster.facts.node import TreeRebuilt
 from cluster.messages import LeafKeys, LeafRecords
 from cluster.outbox import Outbox
 from cluster.values.versions import Record, Versions, fingerprint, merkle_leaf_index, scan_position

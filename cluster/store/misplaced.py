@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from cluster.config import RepairConfig
 from cluster.effects import DropRecord, Records
-from cluster.facts import CopiesDropped
+from cluster.facts.node import CopiesDropped
 from cluster.outbox import Outbox
 from cluster.store.hints import Hints
 from cluster.store.merkle import MerkleTrees

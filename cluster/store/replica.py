@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 
 from cluster.config import ORDERED_ARCHITECTURES, TimeUs
 from cluster.effects import DiskWrite, DropRecord, PutMeta, PutRecord, Records, StoredHint
-from cluster.facts import HintStored, SiblingsKept
+from cluster.facts.node import HintStored, SiblingsKept
 from cluster.messages import DeleteRequest, PutRequest, Refusal, UpdateRequest, WriteResponse
 from cluster.outbox import OnPersisted, Outbox
 from cluster.store.arrivals import ArrivalLog
@@ -29,14 +29,9 @@ from cluster.values.receipts import (
     derive_write_id,
     issue_receipt,
 )
-from cluster.values.rooms import (
-    FENCED,
-    NO_TOKEN,
-    Token,
-    find_newer_fencing_token,
-    format_fence_error,
-    room_name_from_key,
-)
+from cluster.values.replicas import Arrival, ArrivalKind
+from cluster.values.room_records import find_newer_fencing_token
+from cluster.values.rooms import FENCED, NO_TOKEN, Token, format_fence_error, room_name_from_key
 from cluster.values.typed_records import (
     UpdateRejection,
     apply_crdt_update,
@@ -46,8 +41,6 @@ from cluster.values.typed_records import (
 )
 from cluster.values.versions import (
     EMPTY,
-    Arrival,
-    ArrivalKind,
     Record,
     Versions,
     actor_id_for_write,

@@ -36,7 +36,7 @@ from msgspec.structs import replace
 
 from cluster.config import ReapConfig
 from cluster.effects import DiskWrite, DropRecord, PutMeta, Records
-from cluster.facts import ReapingWaited, TombstonesReaped
+from cluster.facts.node import ReapingWaited, TombstonesReaped
 from cluster.membership.membership import Membership
 from cluster.messages import Partition, ReapAnswer, ReapAsk, ReapCommit, RecordPage, ReplicaWrite
 from cluster.outbox import Outbox
@@ -46,9 +46,9 @@ from cluster.store.placement import Placement
 from cluster.undecodable import decode_or_none
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.receipts import Receipts
+from cluster.values.replicas import Context
 from cluster.values.versions import (
     EMPTY,
-    Context,
     Record,
     Sibling,
     Versions,

@@ -19,7 +19,7 @@ from random import Random
 
 from cluster.config import FlowConfig
 from cluster.effects import KnownPipelines
-from cluster.facts import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
+from cluster.facts.node import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
 from cluster.inputs import FlowRequest, PipelinesQuery, StartPipelineCommand, StopPipelineCommand
 from cluster.membership.membership import Membership
 from cluster.messages import FlowAnnouncement, FlowDemand, FlowItem, FlowItems, Refusal

@@ -18,7 +18,7 @@ from msgspec import Struct
 
 from cluster.config import SECOND, ObserveConfig, SpreadConfig, TimeUs
 from cluster.effects import PerSubscriberPublishResult
-from cluster.facts import TopicDelivered, TopicPublished
+from cluster.facts.node import TopicDelivered, TopicPublished
 from cluster.inputs import PublishPerSubscriberCommand, RequestId
 from cluster.membership.membership import Membership
 from cluster.messages import (

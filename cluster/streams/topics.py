@@ -26,7 +26,7 @@ from msgspec.structs import replace
 
 from cluster.config import ObserveConfig, SpreadConfig, TimeUs
 from cluster.effects import TopicHistory
-from cluster.facts import MessagesMissed
+from cluster.facts.node import MessagesMissed
 from cluster.inputs import (
     BroadcastRequest,
     PublishCommand,

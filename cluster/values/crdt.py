@@ -40,13 +40,9 @@ from msgspec import Meta, Struct
 
 from cluster.config import DataConfig, TimeUs
 from cluster.errors import ErrorText
-from cluster.values.versions import (
-    Actor,
-    Context,
-    TypeName,
-    join_contexts,
-)
-from cluster.values.versions import Counter as VersionsCounter
+from cluster.values.replicas import Actor, Context, TypeName
+from cluster.values.replicas import Counter as VersionsCounter
+from cluster.values.versions import join_contexts
 
 # --- dots and sets of seen dots ------------------------------------------------------------------
 

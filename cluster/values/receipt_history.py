@@ -14,7 +14,8 @@ from collections.abc import Iterable
 
 from cluster.config import RECEIPT_GAPS_MAX, RECEIPTS_MAX, TimeUs
 from cluster.values.receipts import Receipt, ReceiptArchive, Receipts, WriteId, merge_receipts
-from cluster.values.versions import Context, Versions, merge
+from cluster.values.replicas import Context
+from cluster.values.versions import Versions, merge
 
 
 class ReceiptHistory:

@@ -8,7 +8,6 @@ import msgspec
 from msgspec import Struct
 
 from cluster.values.members import NOBODY, Address, Claim, NodeId
-from cluster.values.observed import SystemTraits
 from cluster.values.rooms import Token
 
 PORT_LABEL: Final = "PORT"
@@ -396,6 +395,53 @@ ReportedFigure = Literal[
 `copies` is each node's version of a key, `heard` is the time of the last direct contact with a
 member, and `lag` is event loop delay.
 """
+
+
+class SystemTraits(Struct, frozen=True, array_like=True):
+    """The behaviour that an adapter declares for its system, in `EngineInfo.traits`."""
+
+    fixed_owners: bool = False
+    """Whether no other node takes over the ranges of a failed node."""
+    complete_findings: bool = False
+    """Whether each finding states its nodes' condition, and its short step stands alone."""
+    checks_quorum: bool = False
+    """Whether the adapter reports unavailable ranges, so that the shared check is skipped."""
+    crc16_slots: bool = False
+    """Whether a key's slot in a `RingTable` is the CRC16 of its hash tag, as in Redis Cluster."""
+    document_ids: bool = False
+    """Whether keys must be valid CouchDB document ids."""
+    stage_titles: tuple[tuple[str, str], ...] = ()
+    """The system's own names for recovery stages, as (stage, title) pairs."""
+    internal_prefixes: tuple[str, ...] = ()
+    """Prefixes of the names of the rings that hold the system's own data."""
+    empty_subcodes: tuple[str, ...] = ()
+    """Subcodes of the findings that explain why the cluster has no ring yet."""
+    client_only_subcodes: tuple[str, ...] = ()
+    """Subcodes of the findings about nodes that reject clients, but still serve as replicas."""
+    recovering_subcodes: tuple[str, ...] = ()
+    """Subcodes of the alarms that the system resolves automatically."""
+    split_subcodes: tuple[str, ...] = ()
+    """Subcodes of the alarms that mean a network split, although their code isn't `split`."""
+    polls_cause_traffic: bool = False
+    """Whether polling makes the nodes send to each other. If so, the adapter subtracts the most
+    that it can have caused, and the reported traffic is a lower bound.
+    """
+    traffic_includes_polls: bool = False
+    """Whether the reported traffic includes messages that polling causes, in an unknown amount."""
+    needs_addresses: bool = False
+    """Whether members don't announce where they can be polled, so that the user must list them."""
+    launched: bool = False
+    """Whether masterless runs the nodes and injects their faults, as `mix` does. Such a cluster has
+    no address for other commands.
+    """
+    term_name: str = "term"
+    """The system's own word for the number that each election increases."""
+    state_names: tuple[tuple[str, str], ...] = ()
+    """The system's own names for the states in its member lists, as (state, name) pairs."""
+    cut_off_subcodes: tuple[str, ...] = ()
+    """Subcodes of the alarms whose nodes are running, but can't reach enough of their peers."""
+    refusing_subcodes: tuple[str, ...] = ()
+    """Subcodes of the alarms whose nodes have run out of a resource, and refuse requests."""
 
 
 class EngineInfo(Struct, frozen=True, array_like=True):

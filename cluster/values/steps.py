@@ -11,7 +11,7 @@ from typing import Final, Literal, get_args
 
 from msgspec import Struct
 
-from cluster.values.versions import Context
+from cluster.values.replicas import Context
 
 ANY: Final = "*"
 CLIENT: Final = "client"

@@ -38,10 +38,10 @@ from cluster.values.crdt import (
     type_name,
 )
 from cluster.values.receipts import Receipts
+from cluster.values.replicas import TypeName
 from cluster.values.versions import (
     TYPED_PREFIX,
     Sibling,
-    TypeName,
     Versions,
     has_value,
     live_siblings,

@@ -24,7 +24,7 @@ from cluster.effects import (
     Response,
     TopicHistory,
 )
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.inputs import (
     PublishCommand,
     Request,

@@ -29,7 +29,7 @@ from cluster.effects import (
     Send,
     SetTimer,
 )
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.inputs import (
     Booted,
     Input,

@@ -12,7 +12,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.errors import ErrorText, ExitStatus
-from cluster.facts import Fact, WritesAudited
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import WritesAudited
 from cluster.lab.beam.cluster import StartError
 from cluster.lab.beam.connections import DeployLinks, Link
 from cluster.lab.beam.options import OTP_TICK_S

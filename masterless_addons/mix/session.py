@@ -10,7 +10,8 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from cluster.facts import Fact, Payload, WritesAudited
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.observer import WritesAudited
 from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.connections import Mesh
 from cluster.lab.beam.driver import Driver

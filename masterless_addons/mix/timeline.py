@@ -7,7 +7,8 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from cluster.facts import Fact, MemberChanged
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MemberChanged
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from masterless_addons.mix.source import is_global_registry

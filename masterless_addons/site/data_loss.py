@@ -15,7 +15,7 @@ from cluster.sim.hosts import Host
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
-from cluster.values.versions import Context
+from cluster.values.replicas import Context
 from tui.explain.followed import followed_copies
 from tui.scene import Scene
 from tui.status.details.key_writes import version_id_of

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, TimeUs
 from cluster.experiments.pairs.model import ExperimentRecord
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.values.members import NodeId
 from talk.deck.model import Act, Wait
 from talk.learn.backends import LessonBackend

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.availability import OUTAGE_BOUND_US
 from cluster.config import SECOND
-from cluster.facts import WorkloadCounted
+from cluster.facts.observer import WorkloadCounted
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting

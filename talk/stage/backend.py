@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from cluster.config import SECOND, HeldTimer, TimeUs
 from cluster.experiments.pairs.model import ExperimentRecord
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.values.fault_actions import FaultRequest
 from talk.deck.model import Act, ClusterSpec

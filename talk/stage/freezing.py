@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from talk.deck.model import Act, Freeze, Predicate, Wait
 from talk.stage.director import CueProgress, DeckRunner
 from tui.fold.fold import fold

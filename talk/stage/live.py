@@ -18,7 +18,8 @@ from msgspec.structs import replace
 
 from cluster.api.http_client import HttpApiClient, HttpApiError
 from cluster.config import HeldTimer, ProfileName, TimeUs
-from cluster.facts import Fact, PulseReported
+from cluster.facts.envelope import Fact
+from cluster.facts.node import PulseReported
 from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError
 from cluster.lab.quiz_load import WorkloadOptions

@@ -23,7 +23,7 @@ from msgspec import Struct
 
 from cluster.config import TimeUs
 from cluster.experiments.pairs.model import ExperimentRecord
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.input_limits import read_file
 from cluster.undecodable import UNDECODABLE
 from cluster.values.fault_actions import convert_stored_verb

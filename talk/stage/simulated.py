@@ -15,7 +15,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, HeldTimer, ProfileName, TimeUs
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.inputs import HoldCommand
 from cluster.lab.lab_facts import LabError
 from cluster.sim.interactive.commands import RequestResult, Setup, UserAction

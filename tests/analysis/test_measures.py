@@ -16,7 +16,9 @@ from cluster.analysis.masters import (
 )
 from cluster.analysis.measures import RunMetrics, compute_run_metrics, count_replica_moves
 from cluster.config import SECOND
-from cluster.facts import Fact, NodeStarted, Payload, ProcessObserved, TermBegan, TermEnded
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import NodeStarted, TermBegan, TermEnded
+from cluster.facts.observer import ProcessObserved
 from cluster.lab.lab_facts import LAB
 from cluster.values.members import NOBODY, Address, NodeId
 from tests.analysis.histories import read, refused, story, write

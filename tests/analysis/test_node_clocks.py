@@ -7,7 +7,8 @@ from msgspec.structs import fields as inspected
 from msgspec.structs import replace
 
 from cluster.analysis.node_clocks import NodeClocks, to_local_time
-from cluster.facts import Fact, SuspicionRaised
+from cluster.facts.envelope import Fact
+from cluster.facts.node import SuspicionRaised
 from cluster.values.members import NodeId
 from tests.tui.every_fact import EVERY
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.node_problems import OVERDUE_US, knows_of_alarm, problems_by_code
 from cluster.config import SECOND, ArchitectureName
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.inputs import AcceptLossCommand, LeaveCommand
 from cluster.values.members import Address, NodeId
 from cluster.values.snapshot import (

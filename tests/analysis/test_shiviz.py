@@ -9,7 +9,8 @@ import pytest
 
 from cluster.analysis.exports import PARSER, format_shiviz_log
 from cluster.config import DEMO
-from cluster.facts import Fact, MessageReceived, MessageSent, NodeStopped, Payload
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import MessageReceived, MessageSent, NodeStopped
 from cluster.messages import PutRequest
 from cluster.values.members import NodeId
 from tests.message_data import extract_data

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.analysis.workload_ledger import WorkloadLedger
 from cluster.config import SECOND
-from cluster.facts import WorkloadCounted
+from cluster.facts.observer import WorkloadCounted
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import parse_fault

@@ -15,7 +15,8 @@ from cluster.api.http import Direction
 from cluster.api.server import HttpApi
 from cluster.config import DEMO, Config
 from cluster.effects import Response
-from cluster.facts import Fact, NodeStopped
+from cluster.facts.envelope import Fact
+from cluster.facts.node import NodeStopped
 from cluster.inputs import Request, RequestRefused
 from cluster.messages import Refusal
 from cluster.runtime.feeds import FactLog, FactLogReader, TopicListener, TopicListeners

@@ -12,7 +12,8 @@ from cluster.api import routes_admin as facts_module
 from cluster.api.http import HttpRequest
 from cluster.api.http_client import HttpApiClient, HttpApiError
 from cluster.api.routes_admin import structs_to_dicts
-from cluster.facts import Fact, FactsLost, TreeRebuilt
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FactsLost, TreeRebuilt
 from tests.api.fake_node import EPOCH, FakeNode, exchange, http, parse, window
 
 DECODE = msgspec.msgpack.Decoder(list[Fact]).decode

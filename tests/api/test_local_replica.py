@@ -19,8 +19,10 @@ from cluster.messages import (
 )
 from cluster.values.crdt import SetAdd
 from cluster.values.members import NodeId
-from cluster.values.rooms import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint
-from cluster.values.versions import Arrival, ReplicaJson, Sibling, Versions
+from cluster.values.replicas import Arrival, ReplicaJson
+from cluster.values.room_records import Checkpoint, encode_checkpoint
+from cluster.values.rooms import CONTENT_TYPE, Token
+from cluster.values.versions import Sibling, Versions
 from tests.api.fake_node import FakeNode, http
 from tests.api.test_kv import ask
 from tests.world import World

@@ -12,7 +12,8 @@ from prometheus_client.openmetrics.parser import text_string_to_metric_families 
 from prometheus_client.parser import text_string_to_metric_families as text_metrics
 
 from cluster.config import SECOND
-from cluster.facts import Fact, SnapshotTaken
+from cluster.facts.envelope import Fact
+from cluster.facts.node import SnapshotTaken
 from cluster.inputs import ForgetCommand, ProcessMeasured, RequestRefused, SnapshotQuery
 from cluster.messages import GetRequest, PutRequest
 from cluster.values.link_evidence import GAP_US

@@ -14,14 +14,9 @@ import argparse
 import asyncio
 from collections.abc import Callable
 
-from cluster.facts import (
-    Fact,
-    FaultHealed,
-    FaultInjected,
-    MemberChanged,
-    ProcessObserved,
-    SuspicionRaised,
-)
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FaultHealed, FaultInjected, MemberChanged, SuspicionRaised
+from cluster.facts.observer import ProcessObserved
 from cluster.values.members import MemberState, NodeId
 from tests.bench.figures import figure
 from tests.real.stage import Stage, now, stage

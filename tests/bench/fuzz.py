@@ -30,7 +30,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, MS, SECOND
 from cluster.encryption import Keyring, SocketAddress
-from cluster.facts import DropReason
+from cluster.facts.node import DropReason
 from cluster.inputs import PacketReceived, PacketRejected
 from cluster.messages import (
     ClientCall,

@@ -24,7 +24,7 @@ from msgspec import Struct
 from cluster.api.http_client import HttpApiClient
 from cluster.config import LAN
 from cluster.effects import PutRecord
-from cluster.facts import NodeStarted, TreeRebuilt
+from cluster.facts.node import NodeStarted, TreeRebuilt
 from cluster.lab.processes import ANY_PORT, NodeLaunchOptions, start_node
 from cluster.runtime.storage.store import Store
 from cluster.store.ring import partition_of

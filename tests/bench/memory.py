@@ -30,7 +30,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.facts import Fact, MessageReceived, MessageSent
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MessageReceived, MessageSent
 from cluster.runtime import clock
 from tests.bench.dashboard import ROOT, drain, spawn
 from tests.bench.figures import figure

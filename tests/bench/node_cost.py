@@ -22,7 +22,7 @@ from time import monotonic
 
 from cluster.api.http_client import HttpApiClient
 from cluster.config import ProfileName
-from cluster.facts import PulseReported
+from cluster.facts.node import PulseReported
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.processes import ANY_PORT, NodeLaunchOptions, start_node

@@ -23,7 +23,7 @@ from statistics import median
 
 import masterless
 from cluster.config import ARCHIVED_RECEIPTS_MAX, RECEIPTS_MAX, ROOM_CALLS_MAX, SECOND, RingConfig
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.lab.demo import QUIZ_KEYS_MAX, Demo, DemoOptions
 from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait

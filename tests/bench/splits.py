@@ -28,7 +28,8 @@ import msgspec
 
 from cluster.analysis.incidents.log import LOGGED_KINDS, IncidentLog, update_incident_log
 from cluster.config import SECOND
-from cluster.facts import Fact, FaultHealed, FaultInjected
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FaultHealed, FaultInjected
 from cluster.sim.faults import node_names
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim

@@ -19,7 +19,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import LAN, MS, SECOND, Config, MembershipConfig, ObserveConfig
-from cluster.facts import Fact, MemberChanged, PulseReported, SuspicionRaised
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MemberChanged, PulseReported, SuspicionRaised
 from cluster.inputs import PacketReceived
 from cluster.messages import PROTOCOL, Gossip, Packet
 from cluster.node import Node

@@ -20,7 +20,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from cluster.api.http_client import TLS
 from cluster.client.hostnames import private_hostnames
-from cluster.facts import Fact, SnapshotTaken
+from cluster.facts.envelope import Fact
+from cluster.facts.node import SnapshotTaken
 from cluster.runtime.clock import now
 from cluster.values.members import Claim, MemberState
 from cluster.values.snapshot import KnownMember

@@ -12,7 +12,7 @@ import msgspec
 import masterless
 from cluster.api.routes_rooms import room_list_to_json
 from cluster.effects import ClusterRooms
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.inputs import SnapshotQuery
 from cluster.values.members import NodeId
 from cluster.values.pipelines import FlowSpec

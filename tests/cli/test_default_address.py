@@ -17,7 +17,8 @@ from pathlib import Path
 import pytest
 
 import masterless
-from cluster.facts import Fact, ProcessObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import ProcessObserved
 from cluster.runtime.tasks import cancel_and_wait
 from tests.loopback import free_address
 from tests.tui.fullscreen.support import ROOT

@@ -11,7 +11,7 @@ import pytest
 from cluster.api.http_client import HttpApiClient, HttpApiError
 from cluster.client.failure_table import FAILURE_TABLE, describe_failure, direct_step, member_step
 from cluster.client.results import KeyList, ListGap
-from cluster.facts import CertificatesObserved
+from cluster.facts.observer import CertificatesObserved
 from cluster.values.certificates import ObservedCertificate
 from cluster.values.members import MemberState
 from cluster.values.request_failures import FailureKind, RequestFailure

@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.facts import Fact, ProcessObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import ProcessObserved
 from tests.compat.support import ROOT, Node, started, wait_until
 from tests.loopback import free_address
 from tui.sources.own_clusters import ClusterListing

@@ -7,7 +7,8 @@ from contextlib import closing
 
 import pytest
 
-from cluster.facts import Fact, ProcessObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import ProcessObserved
 from talk.deck.model import ClusterSpec
 from talk.stage.live import LiveBackend
 from tui.cli.default_address import _find_own_cluster

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from cluster.client.protocol import Request
 from cluster.config import DEMO, SECOND, ArchitectureConfig, ArchitectureName, RingConfig
-from cluster.facts import Fact, TombstonesReaped
+from cluster.facts.envelope import Fact
+from cluster.facts.node import TombstonesReaped
 from cluster.inputs import ForgetCommand
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId

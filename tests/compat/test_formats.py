@@ -12,7 +12,7 @@ from typing import get_args
 import msgspec
 from msgspec import inspect
 
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.messages import KINDS, Message
 from tui.recording.rec_format import (
     FactChunk,

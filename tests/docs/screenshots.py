@@ -20,7 +20,8 @@ from cluster.analysis.incidents.model import StageName
 from cluster.config import MS, SECOND, ArchitectureName
 from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
-from cluster.facts import FaultInjected, ProcessObserved, WorkloadCounted
+from cluster.facts.node import FaultInjected
+from cluster.facts.observer import ProcessObserved, WorkloadCounted
 from cluster.sim.interactive.commands import (
     AdvanceTime,
     ObserveKey,

@@ -17,7 +17,17 @@ from cluster.runtime import driver, option_checks, options
 from cluster.runtime.network import clients, links, names, peer_link, stream
 from cluster.runtime.rooms import files, host, worker, worker_process
 from cluster.runtime.storage import store
-from cluster.values import crdt, faults, losses, members, pipelines, room_jobs, rooms, versions
+from cluster.values import (
+    crdt,
+    faults,
+    losses,
+    members,
+    pipelines,
+    replicas,
+    room_jobs,
+    rooms,
+    versions,
+)
 from talk.deck.limits import BLOCK_DEPTH_MAX, DECK_LIMITS, DEPTH_MAX
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -45,10 +55,10 @@ LIMITS: dict[str, list[float]] = {
     "Value, or any other HTTP request body": [DATA.value_bytes_max],
     "`Content-Type` of a value": [routes_kv._MEDIA_TYPE_CHARS_MAX],
     "Siblings of a key": [DATA.siblings_max, DATA.record_bytes_max],
-    "Causal context of a key": [DATA.context_entries_max, bound(versions.Context)],
+    "Causal context of a key": [DATA.context_entries_max, bound(replicas.Context)],
     "Causal context in a request": [
         bound(versions.ClientContext),
-        bound(versions.Actor),
+        bound(replicas.Actor),
         versions.UNSEEN_COUNTER_MAX,
     ],
     "Causal context in an HTTP response": [versions.HEADER_CONTEXT_BYTES_MAX * 4 / 3],

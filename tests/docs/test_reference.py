@@ -13,7 +13,7 @@ from cluster.api.http import HttpError, HttpRequest, UpgradeToStream
 from cluster.api.routes_rooms import FencingTokenJson, RoomJson, RoomListJson
 from cluster.api.routes_streams import PipelineListJson
 from cluster.api.server import HttpApi
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.messages import ErrorCode
 from cluster.values.pipelines import FlowSpec, StageSpec
 from masterless import PACKAGES

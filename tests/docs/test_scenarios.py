@@ -9,8 +9,9 @@ from typing import Any
 
 import pytest
 
-from cluster import facts
 from cluster.config import SECOND
+from cluster.facts import node as facts
+from cluster.facts.envelope import Fact
 from cluster.sim.interactive.commands import AdvanceTime, Replay
 from cluster.sim.interactive.links import parse_link
 from cluster.sim.interactive.session import WatchSession
@@ -33,7 +34,7 @@ def run(page: str, kind: type, *, until_s: int = 0) -> list[tuple[str, Any]]:
     first, last = link.actions[0][0], link.actions[-1][0]
     play = AdvanceTime(first + until_s * SECOND if until_s else last + 5 * SECOND, SECOND)
     session.handle_command(Replay(link.setup, link.actions, link.shown_from))
-    reported: list[facts.Fact] = []
+    reported: list[Fact] = []
     while True:
         response = session.handle_command(play)
         reported += response.facts

@@ -18,7 +18,8 @@ from typing import NamedTuple
 from cluster.api.http_client import LocalApiClient
 from cluster.client.errors import ClusterError
 from cluster.config import SECOND
-from cluster.facts import Fact, ProcessObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import ProcessObserved
 from cluster.lab.beam.cluster import UNSUPPORTED, BeamLab
 from cluster.lab.beam.options import BeamOptions
 from cluster.lab.cluster import Lab, LabOptions

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cluster.config import SECOND
-from cluster.facts import FaultHealed, FaultInjected
+from cluster.facts.node import FaultHealed, FaultInjected
 from cluster.sim.interactive.commands import AdvanceTime, Replay, Setup
 from cluster.sim.interactive.links import parse_link
 from cluster.sim.interactive.session import InteractiveSim, WatchSession

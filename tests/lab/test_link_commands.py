@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.lab import links
 from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.lab.links import LabNetworkFaults

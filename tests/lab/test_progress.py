@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import SnapshotTaken
+from cluster.facts.node import SnapshotTaken
 from cluster.inputs import SnapshotQuery
 from cluster.lab import cluster, readiness
 from cluster.lab.lab_facts import LabFactEmitter

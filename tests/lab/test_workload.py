@@ -11,13 +11,14 @@ from random import Random
 
 import pytest
 
-from cluster.facts import Fact, WorkloadCounted
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import WorkloadCounted
 from cluster.lab.connections import PutResult, QuorumReadResult
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.processes import NodeAddresses
 from cluster.lab.quiz_load import Workload, WorkloadOptions
 from cluster.values.members import Address, NodeId
-from cluster.values.versions import Context
+from cluster.values.replicas import Context
 
 
 def address(name: str) -> NodeAddresses:

@@ -14,7 +14,8 @@ from msgspec.structs import replace
 from cluster.analysis.history import ClientOperation
 from cluster.config import DEMO, MS, SECOND, ArchitectureConfig, ArchitectureName, ObserveConfig
 from cluster.effects import Response
-from cluster.facts import Fact, TermBegan
+from cluster.facts.envelope import Fact
+from cluster.facts.node import TermBegan
 from cluster.messages import (
     DeleteRequest,
     GetRequest,

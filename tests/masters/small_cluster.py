@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, ArchitectureConfig, ArchitectureName
 from cluster.effects import Response
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.inputs import Request
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.node import Node

@@ -6,7 +6,7 @@ import pytest
 
 from cluster.config import ArchitectureName
 from cluster.effects import Response
-from cluster.facts import MasterChosen, TermBegan, TermEnded, TermRefused, WritesDiscarded
+from cluster.facts.node import MasterChosen, TermBegan, TermEnded, TermRefused, WritesDiscarded
 from cluster.messages import (
     DeleteRequest,
     GetRequest,

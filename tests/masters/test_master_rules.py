@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.facts import MasterChosen, OperationFinished, TermBegan, TermEnded
+from cluster.facts.node import MasterChosen, OperationFinished, TermBegan, TermEnded
 from cluster.inputs import AcceptLossCommand
 from cluster.masters.replication import write_stamp_of
 from cluster.messages import (

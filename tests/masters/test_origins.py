@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.inputs import AcceptLossCommand, SnapshotQuery
 from cluster.masters import origins
 from cluster.messages import DeleteRequest, GetRequest

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, LAN, SECOND, Config
 from cluster.effects import Effect, Send, SetTimer
-from cluster.facts import HealthChanged, PulseReported, SuspicionConfirmed, SuspicionRaised
+from cluster.facts.node import HealthChanged, PulseReported, SuspicionConfirmed, SuspicionRaised
 from cluster.inputs import LinkClosed, ProcessMeasured
 from cluster.membership.suspicion import suspicion_timeout_us
 from cluster.messages import Ack, Gossip, Nack, Ping, PingReq

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.facts import MemberChanged, SuspicionRefuted, TransfersQueued
+from cluster.facts.node import MemberChanged, SuspicionRefuted, TransfersQueued
 from cluster.inputs import AcceptLossCommand, DnsChanged, DrainCommand, ForgetCommand, TimerFired
 from cluster.membership.disks import DiskCommitCounts
 from cluster.membership.membership import LEFT_RETENTION_US

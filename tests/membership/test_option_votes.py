@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.api.routes_monitoring import not_ready_reason
 from cluster.config import ArchitectureConfig
 from cluster.effects import PutMeta
-from cluster.facts import CopiesDropped, RoomStarted, TermBegan
+from cluster.facts.node import CopiesDropped, RoomStarted, TermBegan
 from cluster.inputs import SnapshotQuery
 from cluster.membership.option_record import SAVED_OPTIONS
 from cluster.messages import DeleteRequest, GetRequest, PutRequest, ReadResponse, RoomRequest

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, ArchitectureConfig, ArchitectureName
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.inputs import AcceptLossCommand, JoinCommand, SnapshotQuery
 from cluster.messages import DeleteRequest, GetRequest, PutRequest, ReadResponse
 from cluster.sim.cluster import SimulatedCluster

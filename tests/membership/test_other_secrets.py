@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from cluster.effects import Reply
-from cluster.facts import Fact, SnapshotTaken
+from cluster.facts.envelope import Fact
+from cluster.facts.node import SnapshotTaken
 from cluster.inputs import PacketRejected, RequestId, RequestReceived, SnapshotQuery
 from tests.membership.lone_node import Lone
 

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO
-from cluster.facts import SuspicionConfirmed, SuspicionRaised
+from cluster.facts.node import SuspicionConfirmed, SuspicionRaised
 from cluster.membership.gossip_queue import (
     CLAIM_BYTES_MIN,
     SKIPPED_CLAIMS_MAX,

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, LAN, MS, SECOND, Config, MembershipConfig
 from cluster.effects import Send
-from cluster.facts import MemberFlapped
+from cluster.facts.node import MemberFlapped
 from cluster.inputs import Booted, DnsChanged, JoinCommand, RequestId, RequestReceived
 from cluster.messages import Gossip, PushPull
 from cluster.node import Node, SavedState

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
 from cluster.effects import CancelTimer, Halt, Reply, Send, SetTimer
-from cluster.facts import (
+from cluster.facts.node import (
     MemberChanged,
     ProbeMissed,
     PulseReported,

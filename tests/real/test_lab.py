@@ -11,7 +11,9 @@ from collections.abc import AsyncGenerator
 import pytest
 
 from cluster.api.http_client import LocalApiClient
-from cluster.facts import Fact, FaultHealed, FaultInjected, ProcessObserved, WorkloadCounted
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FaultHealed, FaultInjected
+from cluster.facts.observer import ProcessObserved, WorkloadCounted
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter

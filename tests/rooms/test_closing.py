@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
 from cluster.effects import PutRecord
-from cluster.facts import RoomExited, TombstonesReaped
+from cluster.facts.node import RoomExited, TombstonesReaped
 from cluster.inputs import TimerFired
 from cluster.messages import Refusal, RoomRequest, RoomResponse
 from cluster.rooms.job_queue import JOB_TIMER

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO
-from cluster.facts import RoomMoveBegan, RoomMoved, SupervisorEscalated
+from cluster.facts.node import RoomMoveBegan, RoomMoved, SupervisorEscalated
 from cluster.inputs import DrainCommand, RequestId
 from cluster.messages import Refusal, RoomRequest, RoomResponse
 from tests.rooms.room_calls import QUESTION, Show

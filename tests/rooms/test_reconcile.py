@@ -11,15 +11,14 @@ from cluster.rooms.json_room import JsonBehaviour
 from cluster.rooms.reconcile import Resolution, resolve
 from cluster.values.room_history import EARLIER_MAX, NO_HISTORY, Change, History, initial_history
 from cluster.values.room_lineage import Lineage
-from cluster.values.rooms import (
-    CONTENT_TYPE,
+from cluster.values.room_records import (
     Acceptance,
     Checkpoint,
     Fence,
-    Token,
     encode_checkpoint,
     read_room_record,
 )
+from cluster.values.rooms import CONTENT_TYPE, Token
 from cluster.values.versions import EMPTY, put
 from tests.rooms.orders import Concatenated, Orders
 

@@ -20,7 +20,8 @@ from cluster.messages import (
 )
 from cluster.rooms.quiz_state import Quiz, QuizQuestion, encode_quiz, with_answer
 from cluster.values.members import NodeId
-from cluster.values.rooms import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint, room_key
+from cluster.values.room_records import Checkpoint, encode_checkpoint
+from cluster.values.rooms import CONTENT_TYPE, Token, room_key
 from cluster.values.versions import EMPTY, put
 from tests.rooms.room_calls import Show
 from tests.world import World

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.effects import ClusterRooms, TopicHistory
-from cluster.facts import (
+from cluster.facts.node import (
     NameClaimed,
     NameFenced,
     NameLost,

@@ -17,7 +17,8 @@ from cluster.api import client as client_module
 from cluster.api.client import PeerClient
 from cluster.config import DEMO
 from cluster.effects import CancelTimer, Effect, Emit, Halt, Persist, PutMeta, Reply, Send, SetTimer
-from cluster.facts import Fact, NodeStopped
+from cluster.facts.envelope import Fact
+from cluster.facts.node import NodeStopped
 from cluster.inputs import (
     FaultChanged,
     Input,

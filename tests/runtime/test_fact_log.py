@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
-from cluster.facts import Fact, FactsLost, NodeStopped
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FactsLost, NodeStopped
 from cluster.runtime.feeds import FactLog, FactLogReader, StoppedError
 from cluster.values.members import NodeId
 

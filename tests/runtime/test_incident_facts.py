@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.facts import Fact, FactsLost, HintsDelivered, MasterChosen, MessageSent, Payload
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import FactsLost, HintsDelivered, MasterChosen, MessageSent
 from cluster.runtime.feeds import IncidentFacts
 from cluster.values.members import NodeId
 

@@ -10,7 +10,8 @@ from typing import Never
 
 import pytest
 
-from cluster.facts import Fact, MemberChanged
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MemberChanged
 from cluster.runtime import node_log
 from cluster.runtime.logger import LOG
 from cluster.runtime.node_log import BoundedLogFile

@@ -6,7 +6,7 @@ from typing import Any
 
 from cluster.config import SECOND
 from cluster.effects import Emit, Halt, Persist, PutMeta, Reply, Send
-from cluster.facts import (
+from cluster.facts.node import (
     MasterChosen,
     MemberChanged,
     NameWon,
@@ -18,7 +18,8 @@ from cluster.facts import (
 from cluster.inputs import RequestReceived, TimerFired
 from cluster.messages import RoomRequest
 from cluster.sim.simulator import START
-from cluster.values.rooms import Token, decode_checkpoint
+from cluster.values.room_records import decode_checkpoint
+from cluster.values.rooms import Token
 from cluster.values.versions import Record, Sibling, Versions
 from tests.search.history import History
 from tests.search.steps import Step

@@ -9,7 +9,7 @@ import sys
 from collections import Counter
 
 from cluster.config import SECOND
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.sim.invariants.base import InvariantBrokenError
 from cluster.sim.options import options_from_seed
 from cluster.sim.restarts import RestartTrial

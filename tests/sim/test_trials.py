@@ -10,7 +10,8 @@ from typing import get_args
 import pytest
 
 from cluster.config import SECOND
-from cluster.facts import Fact, RoomStarted
+from cluster.facts.envelope import Fact
+from cluster.facts.node import RoomStarted
 from cluster.sim.invariants.rooms import room_processes
 from cluster.sim.options import REPORTED_FAILURE_NODES, FaultProfile, options_from_seed
 from cluster.sim.schedules import REPORTED_FAILURES, generate_faults

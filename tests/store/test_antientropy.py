@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
 from cluster.effects import DropRecord
-from cluster.facts import TreeCompared, TreeRebuilt
+from cluster.facts.node import TreeCompared, TreeRebuilt
 from cluster.inputs import PacketReceived
 from cluster.messages import (
     PROTOCOL,

@@ -7,7 +7,7 @@ from unittest.mock import ANY
 import pytest
 
 from cluster.config import MS, SECOND
-from cluster.facts import OperationFinished, OperationStarted
+from cluster.facts.node import OperationFinished, OperationStarted
 from cluster.inputs import ForgetCommand
 from cluster.messages import (
     DeleteRequest,

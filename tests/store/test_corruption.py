@@ -6,7 +6,8 @@ import pytest
 
 from cluster.config import DEMO, SECOND
 from cluster.effects import Response
-from cluster.facts import Fact, PulseReported, RecordCorrupted, SnapshotTaken
+from cluster.facts.envelope import Fact
+from cluster.facts.node import PulseReported, RecordCorrupted, SnapshotTaken
 from cluster.inputs import SnapshotQuery
 from cluster.messages import GetRequest, PutRequest, ReadResponse
 from cluster.sim.simulator import World

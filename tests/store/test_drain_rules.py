@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import DrainEnded, DrainProgressed
+from cluster.facts.node import DrainEnded, DrainProgressed
 from cluster.inputs import DrainCommand, LeaveCommand, StopCommand
 from cluster.messages import (
     DrainAnswer,

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
 from cluster.effects import PutHint
-from cluster.facts import HintsExpired
+from cluster.facts.node import HintsExpired
 from cluster.runtime.storage.store import Store
 from cluster.store.hints import Hints
 from cluster.values.members import NodeId

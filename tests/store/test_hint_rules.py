@@ -8,7 +8,7 @@ import pytest
 
 from cluster.config import MS
 from cluster.effects import PutHint, PutRecord
-from cluster.facts import HintsDelivered, HintsExpired, HintsHandedOver, HintStored
+from cluster.facts.node import HintsDelivered, HintsExpired, HintsHandedOver, HintStored
 from cluster.inputs import DrainCommand
 from cluster.messages import PutRequest, ReplicaWrite, ReplicaWritten
 from cluster.sim.disk import Disk

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, MS, SECOND
-from cluster.facts import CopiesDropped, HintsExpired, PulseReported
+from cluster.facts.node import CopiesDropped, HintsExpired, PulseReported
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.store.ring import partition_of
 from cluster.values.members import MemberState, NodeId

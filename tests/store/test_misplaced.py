@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.facts import CopiesDropped
+from cluster.facts.node import CopiesDropped
 from cluster.inputs import PacketReceived
 from cluster.messages import (
     PROTOCOL,

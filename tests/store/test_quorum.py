@@ -8,7 +8,7 @@ import pytest
 
 from cluster.config import DEMO
 from cluster.effects import DropRecord
-from cluster.facts import (
+from cluster.facts.node import (
     HintsDelivered,
     MessageSent,
     PartitionFilled,
@@ -36,8 +36,9 @@ from cluster.sim.simulator import NO_SPACE
 from cluster.store.ring import partition_of
 from cluster.values.crdt import CounterAdd
 from cluster.values.members import MemberState
+from cluster.values.replicas import Context
 from cluster.values.typed_records import type_and_value
-from cluster.values.versions import EMPTY, Context, put
+from cluster.values.versions import EMPTY, put
 from tests.message_data import extract_data
 from tests.world import World
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import MS
-from cluster.facts import ReadRepaired
+from cluster.facts.node import ReadRepaired
 from cluster.messages import (
     GetRequest,
     ReadResponse,

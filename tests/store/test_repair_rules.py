@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, MS, SECOND
 from cluster.effects import DropRecord, Persist
-from cluster.facts import CopiesDropped, TreeCompared, TreeRebuilt
+from cluster.facts.node import CopiesDropped, TreeCompared, TreeRebuilt
 from cluster.inputs import CorruptionFound, DrainCommand
 from cluster.messages import (
     GetRequest,

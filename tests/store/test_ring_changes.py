@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO
-from cluster.facts import DrainEnded, PartitionFilled
+from cluster.facts.node import DrainEnded, PartitionFilled
 from cluster.inputs import LeaveCommand, RequestId
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.store.ring import Ring, build_ring

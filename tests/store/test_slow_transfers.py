@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO
-from cluster.facts import TransferStalled
+from cluster.facts.node import TransferStalled
 from cluster.messages import CopyPage, FetchPage, PutRequest, WriteResponse
 from cluster.store.ring import partition_of
 from tests.world import World

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO
-from cluster.facts import ReapingWaited
+from cluster.facts.node import ReapingWaited
 from cluster.messages import GetRequest, PutRequest, ReapAnswer, ReapAsk, ReapCommit, ReplicaWrite
 from cluster.sim.simulator import START
 from cluster.values.receipts import derive_write_id, issue_receipt

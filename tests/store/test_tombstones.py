@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, MS, SECOND, ReapConfig
 from cluster.effects import PutRecord
-from cluster.facts import ReapingWaited, TombstonesReaped
+from cluster.facts.node import ReapingWaited, TombstonesReaped
 from cluster.inputs import LeaveCommand, PacketReceived
 from cluster.messages import (
     PROTOCOL,
@@ -27,8 +27,9 @@ from cluster.messages import (
 from cluster.store.ring import partition_of
 from cluster.values.crdt import CounterAdd
 from cluster.values.members import MemberState, NodeId
+from cluster.values.replicas import Context
 from cluster.values.typed_records import type_and_value
-from cluster.values.versions import Context, Versions
+from cluster.values.versions import Versions
 from tests.message_data import extract_data
 from tests.world import World
 

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, Config
-from cluster.facts import (
+from cluster.facts.node import (
     PartitionFilled,
     TransferFinished,
     TransferProgressed,

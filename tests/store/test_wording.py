@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import DEMO, DataConfig
-from cluster.facts import ReapingWaited, TransferWaited
+from cluster.facts.node import ReapingWaited, TransferWaited
 from cluster.inputs import DrainCommand
 from cluster.messages import DeleteRequest, PutRequest, Refusal, WriteResponse
 from cluster.sim.simulator import NO_SPACE

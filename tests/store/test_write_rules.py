@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import RECEIPTS_MAX, SECOND
-from cluster.facts import OperationFinished, SiblingsKept
+from cluster.facts.node import OperationFinished, SiblingsKept
 from cluster.inputs import RequestAbandoned
 from cluster.messages import (
     DeleteRequest,
@@ -22,7 +22,8 @@ from cluster.messages import (
 from cluster.sim.simulator import START
 from cluster.values.crdt import CounterAdd, SetAdd
 from cluster.values.receipts import derive_write_id, issue_receipt
-from cluster.values.rooms import CONTENT_TYPE, Checkpoint, Token, encode_checkpoint, room_key
+from cluster.values.room_records import Checkpoint, encode_checkpoint
+from cluster.values.rooms import CONTENT_TYPE, Token, room_key
 from cluster.values.versions import EMPTY, Versions, put, total_value_bytes
 from tests.scripted import (
     DEAD,

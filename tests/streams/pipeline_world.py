@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from cluster.config import SECOND
-from cluster.facts import FlowMeasured
+from cluster.facts.node import FlowMeasured
 from cluster.inputs import StartPipelineCommand
 from cluster.messages import FlowDemand, FlowItems
 from cluster.streams.stage import PipelineStage

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config import MS, SECOND, SpreadConfig
-from cluster.facts import MessagesMissed
+from cluster.facts.node import MessagesMissed
 from cluster.inputs import PublishCommand, SetBroadcastPeersCommand
 from cluster.messages import BroadcastDigest, BroadcastItem, BroadcastItems, Refusal
 from cluster.streams.topics import MessageLog, tree_neighbours

@@ -6,7 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, ObserveConfig, SpreadConfig
-from cluster.facts import Fact, TopicDelivered, TopicPublished
+from cluster.facts.envelope import Fact
+from cluster.facts.node import TopicDelivered, TopicPublished
 from cluster.inputs import PublishCommand, PublishPerSubscriberCommand, SubscribeCommand
 from cluster.messages import Refusal
 from cluster.values.members import NodeId

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
 from cluster.effects import KnownPipelines
-from cluster.facts import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
+from cluster.facts.node import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
 from cluster.inputs import PipelinesQuery, StartPipelineCommand, StopPipelineCommand
 from cluster.messages import Refusal
 from cluster.values.pipelines import MAX_DEMAND, FlowSpec, StageSpec, Way

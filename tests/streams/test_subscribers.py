@@ -6,7 +6,7 @@ import pytest
 
 from cluster.config import MS, SpreadConfig
 from cluster.effects import DeliverToListeners, PerSubscriberPublishResult
-from cluster.facts import PulseReported
+from cluster.facts.node import PulseReported
 from cluster.inputs import (
     PublishCommand,
     PublishPerSubscriberCommand,

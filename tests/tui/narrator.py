@@ -14,9 +14,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import DEMO, ArchitectureConfig, ArchitectureName
-from cluster.facts import (
-    Fact,
-    FactId,
+from cluster.facts.envelope import Fact, FactId, Payload
+from cluster.facts.node import (
     FaultInjected,
     HintsDelivered,
     HintStored,
@@ -24,17 +23,14 @@ from cluster.facts import (
     MessageReceived,
     MessageSent,
     NodeStarted,
-    Payload,
-    ProcessObserved,
     PulseReported,
     RingChanged,
     SnapshotTaken,
     SuspicionEvidence,
     SuspicionRaised,
     UpdateSource,
-    WindowClosed,
-    WorkloadCounted,
 )
+from cluster.facts.observer import ProcessObserved, WindowClosed, WorkloadCounted
 from cluster.store.ring import build_architecture_ring, build_ring
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from cluster.values.snapshot import (

@@ -6,16 +6,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from cluster.facts import (
-    Fact,
-    FaultHealed,
-    FaultInjected,
-    MessagesCounted,
-    MessagesObserved,
-    Payload,
-    WritesAudited,
-    WritesCounted,
-)
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import FaultHealed, FaultInjected
+from cluster.facts.observer import MessagesCounted, MessagesObserved, WritesAudited, WritesCounted
 from cluster.values.members import NodeId
 from cluster.values.observed import NamedProcess
 from cluster.values.process_messages import (

@@ -9,18 +9,11 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.values.evidence import Evidence
 from cluster.values.members import MemberState, NodeId
-from cluster.values.observed import (
-    GroupView,
-    NamedProcess,
-    PeerTraffic,
-    RingLayout,
-    RingTerms,
-    SystemTraits,
-)
-from cluster.values.snapshot import EngineInfo
+from cluster.values.observed import GroupView, NamedProcess, PeerTraffic, RingLayout, RingTerms
+from cluster.values.snapshot import EngineInfo, SystemTraits
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.scene import Scene

@@ -10,15 +10,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     FaultHealed,
     FaultInjected,
     NameClaimed,
     NameFenced,
     NameLost,
     NameWon,
-    ProcessObserved,
     PulseReported,
     RoomExited,
     RoomMoveBegan,
@@ -29,6 +28,7 @@ from cluster.facts import (
     SupervisorEscalated,
     UpdateSource,
 )
+from cluster.facts.observer import ProcessObserved
 from cluster.store.ring import partition_of
 from cluster.values.members import Address, NodeId
 from cluster.values.rooms import NO_TOKEN, Token, room_key

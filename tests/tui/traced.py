@@ -9,7 +9,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.facts import Fact, OperationStarted
+from cluster.facts.envelope import Fact
+from cluster.facts.node import OperationStarted
 from cluster.messages import GetRequest, PutRequest
 from cluster.values.members import MemberState
 from tests.world import World

@@ -35,8 +35,9 @@ from cluster.values.crdt import (
     seen_dots,
     to_json_value,
 )
+from cluster.values.replicas import TypeName
 from cluster.values.typed_records import PREFIX, UpdateRejection, apply_crdt_update, type_and_value
-from cluster.values.versions import EMPTY, TypeName, Versions, merge, put
+from cluster.values.versions import EMPTY, Versions, merge, put
 from tests.message_data import extract_data
 
 REPLICAS = 3

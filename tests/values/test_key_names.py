@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from cluster.facts import SiblingsKept
+from cluster.facts.node import SiblingsKept
 from cluster.messages import GetRequest
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.stepping.contents import message_fields, summarize_message

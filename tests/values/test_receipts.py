@@ -23,10 +23,10 @@ from cluster.values.receipts import (
     issue_receipt,
     trim_receipts,
 )
+from cluster.values.replicas import Context
 from cluster.values.typed_records import apply_crdt_update, type_and_value
 from cluster.values.versions import (
     EMPTY,
-    Context,
     Versions,
     fingerprint,
     merge,

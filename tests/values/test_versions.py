@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from cluster.values.replicas import Context
 from cluster.values.versions import (
     EMPTY,
-    Context,
     Record,
     Versions,
     actor_id_for_write,

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Self
 
 from cluster.client.arguments import check_path, check_type
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from tui.api.status import Status
 from tui.recording import reader
 

@@ -20,7 +20,7 @@ from cluster.config import (
     Config,
 )
 from cluster.effects import Response
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.inputs import SnapshotQuery
 from cluster.rooms.json_room import JsonBehaviour, JsonRoom
 from cluster.rooms.quiz import BEHAVIOURS

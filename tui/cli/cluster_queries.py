@@ -29,19 +29,15 @@ from cluster.client.failure_table import (
 from cluster.client.hostnames import learn_hostname
 from cluster.client.tls_port import with_port_check
 from cluster.errors import ErrorText
-from cluster.facts import (
+from cluster.facts.envelope import Fact, Payload, decode_fact, decode_facts
+from cluster.facts.node import FactsLost, SnapshotTaken
+from cluster.facts.observer import (
     CertificatesObserved,
     ClockCompared,
     EvidenceObserved,
-    Fact,
-    FactsLost,
     FailuresObserved,
-    Payload,
     ServiceObserved,
-    SnapshotTaken,
     WindowTried,
-    decode_fact,
-    decode_facts,
 )
 from cluster.runtime.clock import now
 from cluster.undecodable import UNDECODABLE

@@ -9,7 +9,7 @@ from typing import Final, Protocol
 from msgspec import Struct
 
 from cluster.config import TimeUs
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.runtime import clock
 from tui.fold.fold import fold
 from tui.names import Action

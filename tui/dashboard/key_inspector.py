@@ -26,7 +26,7 @@ from cluster.runtime import clock
 from cluster.undecodable import UNDECODABLE
 from cluster.values.key_names import escape_key, is_text
 from cluster.values.members import Address, NodeId
-from cluster.values.versions import ReplicaJson
+from cluster.values.replicas import ReplicaJson
 from tui.dashboard.key_browser import KeyBrowser, ListKeys
 from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
 from tui.scene import Scene

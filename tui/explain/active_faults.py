@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.facts import OperationStarted
+from cluster.facts.node import OperationStarted
 from cluster.values.members import NodeId
 from tui.explain.chapters import Chapter, held_until
 from tui.scene import Scene

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.facts import OperationStarted
+from cluster.facts.node import OperationStarted
 from cluster.values.key_names import is_about_key, key_label
 from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow

@@ -14,7 +14,8 @@ from typing import Final, NamedTuple
 
 from cluster.config import SECOND
 from cluster.values.members import NodeId
-from cluster.values.versions import Context, join_contexts, node_of_actor
+from cluster.values.replicas import Context
+from cluster.values.versions import join_contexts, node_of_actor
 from tui.status.details.counter_names import counter_names, explain_further_counters
 from tui.status.details.key_writes import unquoted_text
 from tui.status.details.short_values import shortened

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from cluster.facts import (
+from cluster.facts.node import (
     CopyStored,
     HintStored,
     MessageReceived,

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.facts import MessagesCounted, MessagesObserved
+from cluster.facts.observer import MessagesCounted, MessagesObserved
 from cluster.values.process_messages import MessageUpdate, ProcessMessage
 from tui.view.application import ApplicationView, TrackedMessage
 

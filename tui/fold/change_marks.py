@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.facts import DrainEnded, DrainProgressed, Fact, MemberChanged
+from cluster.facts.envelope import Fact
+from cluster.facts.node import DrainEnded, DrainProgressed, MemberChanged
 from cluster.values.members import NodeId
 from tui.fold.episodes.recorder import DraftState, join_or_drain_in
 from tui.status.text.event_log import fault_text

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.availability import OUTAGE_BOUND_US
 from cluster.config import SECOND
-from cluster.facts import WritesAudited, WritesCounted
+from cluster.facts.observer import WritesAudited, WritesCounted
 from cluster.values.writes import NodeWrites
 from tui.status.state.client_writes import audit_findings
 from tui.view.clients import PERIODS_MAX, ClientLane, ClientsView, WritePeriod

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from cluster.facts import PulseReported, SnapshotTaken
+from cluster.facts.node import PulseReported, SnapshotTaken
 from cluster.values.members import ALIVE, NodeId
 from tui.view.model import NodeView
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from cluster.client.protocol import REQUIRES_TLS
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     FaultHealed,
     FaultInjected,
     HintsDelivered,
@@ -19,8 +19,8 @@ from cluster.facts import (
     SuspicionConfirmed,
     SuspicionRaised,
     TreeCompared,
-    WindowTried,
 )
+from cluster.facts.observer import WindowTried
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
 from tui.view.model import NodeView, informant

@@ -8,10 +8,13 @@ from msgspec.structs import replace
 
 from cluster.config import MS, ArchitectureName
 from cluster.demo_key.writer import is_own_value
-from cluster.facts import CopyObserved, Fact, KeyFollowed, OperationFinished, OperationStarted
+from cluster.facts.envelope import Fact
+from cluster.facts.node import OperationFinished, OperationStarted
+from cluster.facts.observer import CopyObserved, KeyFollowed
 from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
-from cluster.values.versions import Context, ReplicaJson, join_contexts
+from cluster.values.replicas import Context, ReplicaJson
+from cluster.values.versions import join_contexts
 from tui.fold.forks import track_fork
 from tui.view.followed_key import (
     EarlierKey,

@@ -13,7 +13,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.values.versions import ReplicaJson, SiblingJson, join_contexts
+from cluster.values.replicas import ReplicaJson, SiblingJson
+from cluster.values.versions import join_contexts
 from tui.view.followed_key import FollowedKey, Fork, SeenRecord, includes, shared_writes
 
 RECORDS_MAX: Final = 8

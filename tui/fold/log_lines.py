@@ -10,10 +10,10 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.client.protocol import REQUIRES_TLS
-from cluster.facts import (
+from cluster.facts.envelope import Fact, KindUnknown
+from cluster.facts.node import (
     DrainEnded,
     DrainProgressed,
-    Fact,
     FactsLost,
     FaultHealed,
     FaultInjected,
@@ -26,7 +26,6 @@ from cluster.facts import (
     HintsExpired,
     HintsHandedOver,
     HintStored,
-    KindUnknown,
     MasterChosen,
     MemberChanged,
     MessageDropped,
@@ -36,14 +35,11 @@ from cluster.facts import (
     NodeStarted,
     OperationFinished,
     ProbeMissed,
-    ProcessObserved,
     RecordCorrupted,
     RingChanged,
-    RoomCounted,
     RoomExited,
     RoomMoved,
     RoomStarted,
-    ServiceObserved,
     StallNoticed,
     SupervisorEscalated,
     SuspicionConfirmed,
@@ -55,10 +51,15 @@ from cluster.facts import (
     TopicPublished,
     TreeCompared,
     TreeRebuilt,
+    WritesDiscarded,
+)
+from cluster.facts.observer import (
+    ProcessObserved,
+    RoomCounted,
+    ServiceObserved,
     WindowClosed,
     WindowTried,
     WorkloadCounted,
-    WritesDiscarded,
 )
 from cluster.values.key_names import key_label
 from cluster.values.members import MemberState, NodeId, natural_sort_key

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.api.http_client import api_failure
 from cluster.client.failure_table import FAILURE_TABLE
-from cluster.facts import (
+from cluster.facts.observer import (
     CertificatesObserved,
     ChecksSkipped,
     EvidenceObserved,

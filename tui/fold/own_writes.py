@@ -16,9 +16,9 @@ from msgspec.structs import replace
 from cluster.config import MS, ArchitectureName
 from cluster.demo_key.writer import is_own_value
 from cluster.demo_key.written_keys import KEYS_MAX
-from cluster.facts import DisksAudited
+from cluster.facts.observer import DisksAudited
 from cluster.values.members import NodeId
-from cluster.values.versions import ReplicaJson
+from cluster.values.replicas import ReplicaJson
 from tui.status.details.key_writes import key_writes, version_id_of
 from tui.view.followed_key import FollowedKey, includes
 from tui.view.model import NodeView

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.facts import MessagesObserved, NamesObserved, WritesAudited
+from cluster.facts.observer import MessagesObserved, NamesObserved, WritesAudited
 from cluster.values.members import NodeId
 from cluster.values.observed import NamedProcess
 from cluster.values.process_messages import MessageUpdate, ProcessMessage, ProcessRef

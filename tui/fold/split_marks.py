@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.sides import groups_after_cuts
-from cluster.facts import Fact, FaultHealed, FaultInjected
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FaultHealed, FaultInjected
 from cluster.values.members import MemberState, NodeId
 from tui.status.text.event_log import fault_fact_text
 from tui.view.model import TimelineMark

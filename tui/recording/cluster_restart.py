@@ -27,7 +27,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.facts import Fact, MemberChanged, NodeStarted, PulseReported, SnapshotTaken
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MemberChanged, NodeStarted, PulseReported, SnapshotTaken
 from cluster.values.members import Claim, MemberState, NodeId
 from tui.recording.failed_requests import JOINING_US
 from tui.status.health.statements import sorted_nodes

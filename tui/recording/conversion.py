@@ -20,22 +20,20 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from msgspec.structs import replace
 
 from cluster.analysis.node_problems import OVERDUE_US
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import (
     FaultInjected,
     MessageDropped,
     OperationStarted,
-    Payload,
     PersistFailed,
     PulseReported,
-    ServiceObserved,
     SnapshotTaken,
 )
+from cluster.facts.observer import ServiceObserved
 from cluster.values.findings import Finding
 from cluster.values.key_names import KeyName
 from cluster.values.members import NOBODY, NodeId
-from cluster.values.observed import SystemTraits
-from cluster.values.snapshot import EngineInfo, RecentOperations
+from cluster.values.snapshot import EngineInfo, RecentOperations, SystemTraits
 from tui.fold.fold import fold
 from tui.recording.timeline import FOLDED_AT_ONCE, FactTimeline
 from tui.status.state.system import engine_info

@@ -14,7 +14,8 @@ from msgspec import Struct
 
 from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.config import SECOND
-from cluster.facts import Fact, PulseReported
+from cluster.facts.envelope import Fact
+from cluster.facts.node import PulseReported
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RECENT_US
 from tui.status.health.statements import sorted_nodes

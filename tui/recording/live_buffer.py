@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from tui.recording.rec_format import (
     MARKS_KEPT,
     FactChunk,

@@ -16,7 +16,8 @@ from typing import BinaryIO, Final
 
 from msgspec import Struct
 
-from cluster.facts import Fact, FactsLost
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FactsLost
 from tui.recording.rec_format import (
     BODY_BYTES_MAX,
     HEAD,

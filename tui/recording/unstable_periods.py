@@ -13,7 +13,7 @@ from msgspec import Struct
 from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import Incident
 from cluster.config import SECOND
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.values.link_evidence import GAP_US
 from cluster.values.members import NodeId
 from tui.recording.failed_requests import FailureCollector

@@ -13,7 +13,7 @@ from typing import Final
 
 from cluster.analysis.clock_offsets import OffsetRange, proven_offsets
 from cluster.analysis.node_clocks import NodeClocks, clock_skew_or_zero_us
-from cluster.facts import ClockCompared
+from cluster.facts.observer import ClockCompared
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.members import Address, NodeId
 

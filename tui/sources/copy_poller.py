@@ -20,12 +20,12 @@ from cluster.api.http_client import HttpApiClient, HttpApiError, key_url_path
 from cluster.config import SECOND
 from cluster.demo_key.writer import without_user_values
 from cluster.demo_key.written_keys import AUDIT_PERIOD_US, WrittenKeys, audit_report
-from cluster.facts import CopyObserved, DisksAudited, KeyFollowed
+from cluster.facts.observer import CopyObserved, DisksAudited, KeyFollowed
 from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, NodeId
-from cluster.values.versions import ReplicaJson
+from cluster.values.replicas import ReplicaJson
 from tui.view.followed_key import lacks_write
 
 LOCAL_INTERVAL_S: Final = 0.25

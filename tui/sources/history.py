@@ -15,7 +15,8 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.log import log_before_history
 from cluster.analysis.masters import MasterSpan
-from cluster.facts import Fact, FactsLost, MasterChosen, WritesDiscarded
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FactsLost, MasterChosen, WritesDiscarded
 from cluster.values.members import NodeId
 from tui.fold.fold import fold
 from tui.sources.live import FactSink, LiveSource, with_access

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from cluster.client.connection_log import ConnectionLog, log_connections
 from cluster.client.routing import current_route
 from cluster.client.tls_errors import classify_tls_error, tls_error_detail
-from cluster.facts import CertificatesObserved
+from cluster.facts.observer import CertificatesObserved
 from cluster.values.certificates import ObservedCertificate, TlsFailure
 from cluster.values.members import Address, Claim, NodeId
 

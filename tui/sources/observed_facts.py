@@ -12,12 +12,12 @@ from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from cluster.facts import (
+from cluster.facts.envelope import Payload
+from cluster.facts.observer import (
     ChecksSkipped,
     EvidenceObserved,
     GroupsObserved,
     NamesObserved,
-    Payload,
     RecoveryObserved,
     RingsObserved,
     TrafficObserved,
@@ -34,8 +34,8 @@ from cluster.values.observed import (
     PeerTraffic,
     RingLayout,
     RingOpinion,
-    SystemTraits,
 )
+from cluster.values.snapshot import SystemTraits
 from tui.engines.grouping import group_pairs
 from tui.engines.poll import Poll, PolledNode
 from tui.sources.recovery_tracker import RecoveryTracker, down_nodes

@@ -10,7 +10,8 @@ from typing import Final
 
 import msgspec
 
-from cluster.facts import Fact, SnapshotTaken
+from cluster.facts.envelope import Fact
+from cluster.facts.node import SnapshotTaken
 
 _PAYLOAD_INDEX: Final = Fact.__struct_fields__.index("payload")
 _OLDEST_SNAPSHOT_LENGTH: Final = SnapshotTaken.__struct_fields__.index("blocked_keys") + 2

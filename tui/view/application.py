@@ -6,7 +6,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from cluster.facts import MessagesCounted
+from cluster.facts.observer import MessagesCounted
 from cluster.values.observed import NamedProcess
 from cluster.values.process_messages import ProcessMessage
 

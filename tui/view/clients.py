@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.facts import WritesAudited
+from cluster.facts.observer import WritesAudited
 from cluster.values.writes import NodeWrites
 from tui.view.own_writes import OwnWrite
 from tui.view.rooms import NodeKey

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 
-from cluster.facts import OperationFinished
+from cluster.facts.node import OperationFinished
 from cluster.values.members import NodeId
-from cluster.values.versions import Context, ReplicaJson, SiblingJson
+from cluster.values.replicas import Context, ReplicaJson, SiblingJson
 
 
 class ObservedCopy(Struct, frozen=True, gc=False):

@@ -7,7 +7,7 @@ from typing import Literal
 from msgspec import Struct
 
 from cluster.values.members import NodeId
-from cluster.values.versions import SiblingJson
+from cluster.values.replicas import SiblingJson
 
 WriteFate = Literal["stored", "replaced", "missing", "lost"]
 """What has become of an acknowledged write.

@@ -21,7 +21,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from cluster.facts import Basis, Fact, FactId, KindUnknown, Payload, decode_payload
+from cluster.facts.envelope import Basis, Fact, FactId, KindUnknown, Payload, decode_payload
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
 

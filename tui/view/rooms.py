@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 import msgspec
 from msgspec import Struct
 
-from cluster.facts import Fact, StartReason
+from cluster.facts.envelope import Fact
+from cluster.facts.node import StartReason
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.rooms import Token
 from cluster.values.snapshot import RoomState

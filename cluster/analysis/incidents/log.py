@@ -50,8 +50,8 @@ from cluster.analysis.incidents.split_stages import with_merge_conflict
 from cluster.analysis.incidents.stages import advance_incident_stages
 from cluster.analysis.incidents.stranded import with_unavailable_partitions
 from cluster.config import INTERACTIVE
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     NameWon,
     PulseReported,
     RingChanged,

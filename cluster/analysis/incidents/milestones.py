@@ -11,9 +11,8 @@ from cluster.analysis.incidents.model import (
     MilestoneName,
 )
 from cluster.config import TimeUs
-from cluster.facts import (
-    Fact,
-    FactId,
+from cluster.facts.envelope import Fact, FactId
+from cluster.facts.node import (
     FaultInjected,
     HintStored,
     ProbeMissed,

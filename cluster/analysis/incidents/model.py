@@ -10,9 +10,7 @@ from typing import Final, Literal, get_args
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.facts import (
-    FactId,
-)
+from cluster.facts.envelope import FactId
 from cluster.values.members import NOBODY, NodeId
 
 StageName = Literal[

@@ -33,15 +33,15 @@ from cluster.analysis.incidents.update import (
     close_previous_incident,
 )
 from cluster.config import TimeUs
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     FaultInjected,
     MemberChanged,
     NodeStarted,
-    ProcessObserved,
     PulseReported,
     SnapshotTaken,
 )
+from cluster.facts.observer import ProcessObserved
 from cluster.values.link_evidence import CONTACT_US
 from cluster.values.members import ALIVE, NOBODY, MemberState, NodeId
 

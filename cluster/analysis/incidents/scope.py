@@ -19,8 +19,8 @@ from cluster.analysis.incidents.model import (
     Incident,
 )
 from cluster.analysis.incidents.update import UNNOTICED_US, clear_wait_reason
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     HintsDelivered,
     HintStored,
     MemberChanged,

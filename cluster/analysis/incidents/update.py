@@ -17,11 +17,8 @@ from cluster.analysis.incidents.model import (
 )
 from cluster.analysis.incidents.wait_text import format_names_with_verb, format_transfer_count
 from cluster.config import TimeUs
-from cluster.facts import (
-    Fact,
-    FactId,
-    MemberChanged,
-)
+from cluster.facts.envelope import Fact, FactId
+from cluster.facts.node import MemberChanged
 from cluster.values.members import NOBODY, SUSPECT, MemberState, NodeId
 
 CAUSES_MAX: Final = 4

@@ -11,7 +11,7 @@ from cluster.experiments.compare.simulated import ComparedCluster, create_master
 from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, WriteResponse
 from cluster.sim.cluster import SimulatedCluster, TimedResponse
 from cluster.values.members import NodeId
-from cluster.values.versions import Context
+from cluster.values.replicas import Context
 
 KEY: Final = "demo/cart"
 _BEFORE, _ON_LARGE_SIDE, _ON_SMALL_SIDE = "eggs", "rice", "jam"

@@ -45,9 +45,8 @@ from cluster.experiments.compare.simulated import (
     discarded_writes_since,
     evaluate_run,
 )
-from cluster.facts import (
-    Fact,
-    ProcessObserved,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     PulseReported,
     RingChanged,
     SnapshotTaken,
@@ -55,6 +54,7 @@ from cluster.facts import (
     TermEnded,
     WritesDiscarded,
 )
+from cluster.facts.observer import ProcessObserved
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.connections import NodeConnections
 from cluster.lab.lab_facts import LabError, LabFactEmitter

@@ -22,7 +22,8 @@ from cluster.experiments.pairs.model import (
     check_bound,
     in_seconds,
 )
-from cluster.facts import Fact, PulseReported
+from cluster.facts.envelope import Fact
+from cluster.facts.node import PulseReported
 from cluster.inputs import PublishCommand, PublishPerSubscriberCommand, SetListenerCountCommand
 from cluster.sim.hosts import Host
 from cluster.values.members import NodeId

@@ -15,7 +15,8 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, Config, ObserveConfig
 from cluster.experiments.pairs.model import DesignVariant, ExperimentRun
-from cluster.facts import Fact, MemberChanged, SuspicionRaised
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MemberChanged, SuspicionRaised
 from cluster.inputs import Request
 from cluster.messages import PutRequest, Refusal, RoomRequest, RoomResponse
 from cluster.rooms.process import RoomProcess

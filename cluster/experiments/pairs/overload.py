@@ -21,7 +21,8 @@ from cluster.experiments.pairs.model import (
     in_seconds,
     percent,
 )
-from cluster.facts import Fact, FlowMeasured, PulseReported
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FlowMeasured, PulseReported
 from cluster.inputs import StartPipelineCommand
 from cluster.messages import PutRequest, Refusal
 from cluster.sim.cluster import TimedResponse

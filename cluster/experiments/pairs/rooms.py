@@ -22,7 +22,8 @@ from cluster.experiments.pairs.model import (
     check_bound,
     in_seconds,
 )
-from cluster.facts import Fact, RoomMoved
+from cluster.facts.envelope import Fact
+from cluster.facts.node import RoomMoved
 from cluster.rooms.quiz import BEHAVIOURS, QuizBehaviour
 from cluster.rooms.quiz_state import Quiz, encode_quiz, merge_quizzes
 from cluster.values.members import NodeId

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, Protocol
 
 from cluster.effects import Response
-from cluster.facts import DropReason
+from cluster.facts.node import DropReason
 from cluster.inputs import Input, RequestId, RequestReceived, RequestRefused
 from cluster.messages import (
     ClientAnswer,

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
 
-from cluster.facts import DropReason
+from cluster.facts.node import DropReason
 from cluster.runtime import clock
 from cluster.runtime.network.addresses import parse_address
 from cluster.runtime.network.faults import TransportFaults

@@ -24,7 +24,7 @@ from weakref import WeakSet
 from msgspec.structs import replace
 
 from cluster.config import CLIENT_FRAME_BYTES_MAX, SECOND
-from cluster.facts import DropReason
+from cluster.facts.node import DropReason
 from cluster.inputs import PacketReceived
 from cluster.messages import (
     ClientCall,

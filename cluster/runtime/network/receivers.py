@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, Protocol, Self
 
-from cluster.facts import DropReason
+from cluster.facts.node import DropReason
 from cluster.inputs import PacketReceived
 
 

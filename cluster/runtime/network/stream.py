@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Protocol, cast
 
 from cluster.config import CLIENT_FRAME_BYTES_MAX
-from cluster.facts import DropReason
+from cluster.facts.node import DropReason
 from cluster.messages import (
     Packet,
 )

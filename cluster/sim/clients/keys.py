@@ -29,8 +29,9 @@ from cluster.store.conditions import CHANGED
 from cluster.store.reads import NOT_KNOWN
 from cluster.values.crdt import CounterAdd, SetAdd, SetRemove
 from cluster.values.members import NodeId
+from cluster.values.replicas import Context
 from cluster.values.typed_records import type_and_value
-from cluster.values.versions import EMPTY, Context, Versions
+from cluster.values.versions import EMPTY, Versions
 
 UPDATES: Final[frozenset[OperationKind]] = frozenset({"count", "add", "remove"})
 """Operations on counters and sets, which are not idempotent."""

@@ -21,9 +21,7 @@ from cluster.config import (
     SECOND,
 )
 from cluster.effects import Response
-from cluster.facts import (
-    RoomCounted,
-)
+from cluster.facts.observer import RoomCounted
 from cluster.inputs import Request
 from cluster.messages import (
     GetRequest,
@@ -38,8 +36,8 @@ from cluster.sim.clients.base import NoResponse
 from cluster.sim.clients.keys import KeyClients, KeyOperation
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
+from cluster.values.replicas import Context
 from cluster.values.rooms import Durability
-from cluster.values.versions import Context
 
 READS: Final = 0.2
 REFUSED_PAUSE_US: Final = 20 * MS

@@ -14,9 +14,7 @@ from cluster.config import (
     dashboard_partitions,
 )
 from cluster.demo_key.writer import WriterOrder
-from cluster.facts import (
-    Fact,
-)
+from cluster.facts.envelope import Fact
 from cluster.sim.interactive.manual_requests import (
     ManualRequest,
     ReplicaQuery,

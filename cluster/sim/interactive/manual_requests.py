@@ -13,7 +13,8 @@ from msgspec import Struct
 
 from cluster.config import SECOND
 from cluster.effects import Response
-from cluster.facts import Fact, FactId, MessageReceived, MessageSent, OperationStarted
+from cluster.facts.envelope import Fact, FactId
+from cluster.facts.node import MessageReceived, MessageSent, OperationStarted
 from cluster.messages import (
     GetRequest,
     PutRequest,

@@ -34,17 +34,16 @@ from cluster.config import (
 )
 from cluster.demo_key.writer import WriterOrder
 from cluster.effects import Response
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     FaultHealed,
     FaultInjected,
     MemberChanged,
     MessageReceived,
     MessageSent,
-    ProcessObserved,
     PulseReported,
-    WatchSampled,
 )
+from cluster.facts.observer import ProcessObserved, WatchSampled
 from cluster.inputs import SnapshotQuery
 from cluster.node import SAVED_STATE, SavedState
 from cluster.sim.clients.quiz import QuizClients

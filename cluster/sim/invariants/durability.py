@@ -8,10 +8,8 @@ from cluster.analysis.history import RunHistory, decode_value
 from cluster.analysis.measures import RunMetrics, compute_run_metrics
 from cluster.config import SECOND
 from cluster.effects import DropRecord, Persist, PutRecord
-from cluster.facts import (
-    Fact,
-    RingChanged,
-)
+from cluster.facts.envelope import Fact
+from cluster.facts.node import RingChanged
 from cluster.messages import ReadResponse
 from cluster.sim.clients.keys import KeyClients, KeyOperation, live_values
 from cluster.sim.hosts import Host

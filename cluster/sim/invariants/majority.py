@@ -10,7 +10,8 @@ from random import Random
 from typing import Final
 
 from cluster.analysis.linearizability.check import check_linearizable, with_final_reads
-from cluster.facts import Fact, MasterChosen, TermBegan
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MasterChosen, TermBegan
 from cluster.inputs import Request
 from cluster.messages import GetRequest, PutRequest
 from cluster.sim.clients.base import SeededNodes

@@ -15,7 +15,8 @@ from msgspec import Meta, Struct
 from cluster.analysis.history import OperationLog
 from cluster.config import MS, SECOND, TimeUs
 from cluster.effects import ClusterRooms, Response
-from cluster.facts import Fact, NameClaimed, NameWon, RoomStarted, SupervisorEscalated
+from cluster.facts.envelope import Fact
+from cluster.facts.node import NameClaimed, NameWon, RoomStarted, SupervisorEscalated
 from cluster.inputs import RoomsQuery
 from cluster.messages import RoomRequest, RoomResponse
 from cluster.node import Node

@@ -12,7 +12,8 @@ from collections.abc import Callable
 from typing import Final
 
 from cluster.config import MS
-from cluster.facts import Fact, MemberChanged
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MemberChanged
 from cluster.sim.simulator import World
 from cluster.sim.stepping.contents import format_state, format_values, message_fields
 from cluster.sim.stepping.explanation import StepEvents, explain_step

@@ -22,8 +22,8 @@ from msgspec.structs import replace
 from cluster.runtime import clock
 from cluster.values.evidence import Evidence
 from cluster.values.members import Address, MemberState, NodeId
-from cluster.values.observed import PeerTraffic, RingLayout, SystemTraits
-from cluster.values.snapshot import EngineInfo, HintCount
+from cluster.values.observed import PeerTraffic, RingLayout
+from cluster.values.snapshot import EngineInfo, HintCount, SystemTraits
 from masterless_addons.systems.cassandra import availability, health
 from masterless_addons.systems.cassandra.client import TERMS, CassandraClient, NodeNames
 from masterless_addons.systems.cassandra.connection import Credentials

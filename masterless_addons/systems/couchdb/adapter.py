@@ -22,8 +22,8 @@ from cluster.runtime import clock
 from cluster.values.evidence import Evidence
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import Address, MemberState, NodeId, natural_sort_key
-from cluster.values.observed import SkippedCheck, SystemTraits
-from cluster.values.snapshot import EngineInfo
+from cluster.values.observed import SkippedCheck
+from cluster.values.snapshot import EngineInfo, SystemTraits
 from masterless_addons.systems.couchdb.advice import choose_repair_step, replace_repair_advice
 from masterless_addons.systems.couchdb.client import (
     ALLOWED,

@@ -27,8 +27,7 @@ from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.evidence import Evidence
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
-from cluster.values.observed import SystemTraits
-from cluster.values.snapshot import EngineInfo
+from cluster.values.snapshot import EngineInfo, SystemTraits
 from masterless_addons.systems.erlang.boot import check_booting_nodes
 from masterless_addons.systems.erlang.client import CallOptions, ErlangNode
 from masterless_addons.systems.erlang.diagnoses import DIAGNOSES

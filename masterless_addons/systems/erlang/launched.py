@@ -15,8 +15,7 @@ from cluster.lab.beam.options import LOOPBACK
 from cluster.lab.lab_facts import LabError
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from cluster.values.observed import SystemTraits
-from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL, VERSION_LABEL
+from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL, VERSION_LABEL, SystemTraits
 from masterless_addons.systems.erlang.adapter import ErlangAdapter
 from masterless_addons.systems.erlang.boot import BootProgress
 from masterless_addons.systems.erlang.dist.transport import Transport

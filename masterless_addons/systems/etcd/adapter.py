@@ -29,8 +29,8 @@ from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import NOBODY, Address, MemberState, NodeId
-from cluster.values.observed import SkippedCheck, SystemTraits
-from cluster.values.snapshot import EngineInfo, FollowedMaster, RingTable
+from cluster.values.observed import SkippedCheck
+from cluster.values.snapshot import EngineInfo, FollowedMaster, RingTable, SystemTraits
 from masterless_addons.systems.etcd.client import (
     FIRST_REQUEST_TIMEOUT_S,
     REQUEST_TIMEOUT_S,

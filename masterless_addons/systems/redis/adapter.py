@@ -28,8 +28,7 @@ from cluster.config import TimeUs
 from cluster.runtime import clock
 from cluster.values.findings import Finding
 from cluster.values.members import Address, NodeId
-from cluster.values.observed import SystemTraits
-from cluster.values.snapshot import EngineInfo
+from cluster.values.snapshot import EngineInfo, SystemTraits
 from masterless_addons.systems.redis.client import (
     PASSWORD_FILE,
     PollPlan,

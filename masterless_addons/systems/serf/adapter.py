@@ -18,8 +18,8 @@ from msgspec.structs import replace
 
 from cluster.values.evidence import Evidence
 from cluster.values.members import Address, MemberState, NodeId
-from cluster.values.observed import SkippedCheck, SystemTraits
-from cluster.values.snapshot import EngineInfo
+from cluster.values.observed import SkippedCheck
+from cluster.values.snapshot import EngineInfo, SystemTraits
 from masterless_addons.systems.serf.client import TERMS, SerfAgent
 from masterless_addons.systems.serf.diagnoses import DIAGNOSES
 from masterless_addons.systems.serf.health import (

@@ -19,7 +19,7 @@ from typing import Any, Final, TypeVar, cast
 from msgspec import Struct, ValidationError, convert
 
 from cluster.config import TimeUs
-from cluster.facts import ProbeMissed, SuspicionConfirmed, SuspicionRaised, SuspicionRefuted
+from cluster.facts.node import ProbeMissed, SuspicionConfirmed, SuspicionRaised, SuspicionRefuted
 from cluster.values.members import Address, MemberState, NodeId
 from tui.engines.addresses import format_address
 from tui.engines.poll import LoggedFact, PolledNode, PolledState

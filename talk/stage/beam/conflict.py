@@ -13,7 +13,8 @@ from collections.abc import Iterator
 import msgspec
 from msgspec.structs import replace
 
-from cluster.facts import MessagesObserved, Payload
+from cluster.facts.envelope import Payload
+from cluster.facts.observer import MessagesObserved
 from cluster.values.members import NodeId
 from cluster.values.process_messages import ProcessMessage, ProcessRef
 from talk.pictures.views.name_conflict import NameConflict, ends_duplicate

@@ -18,7 +18,7 @@ from typing import cast, get_args
 from msgspec.structs import replace
 
 from cluster.analysis.exports import JepsenOp, export_elle_files, format_shiviz_log
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from masterless_addons.maelstrom.adapter import Workload
 from tests.addons.maelstrom.processes import run_real
 from tests.addons.maelstrom.report import judge, lines

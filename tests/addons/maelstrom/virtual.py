@@ -8,7 +8,7 @@ from itertools import count
 from random import Random
 
 from cluster.config import SECOND
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from masterless_addons.maelstrom.adapter import MaelstromAdapter, Workload
 from tests.addons.maelstrom.runner import Options, Runner
 

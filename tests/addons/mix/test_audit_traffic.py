@@ -6,7 +6,8 @@ import asyncio
 
 import pytest
 
-from cluster.facts import Fact, MessagesObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import MessagesObserved
 from cluster.lab.beam.cluster import is_elixir_installed
 from cluster.lab.beam.options import BeamOptions
 from cluster.lab.beam.workload.file import WorkloadFile

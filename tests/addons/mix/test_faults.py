@@ -8,7 +8,9 @@ from typing import Any, Literal
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import Fact, FaultHealed, FaultInjected, Payload, ProcessObserved
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import FaultHealed, FaultInjected
+from cluster.facts.observer import ProcessObserved
 from cluster.lab.lab_facts import LAB
 from cluster.values.evidence import Evidence
 from cluster.values.findings import Finding

@@ -11,7 +11,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from cluster.facts import Fact, WritesAudited
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import WritesAudited
 from cluster.lab.beam.cluster import BeamLab, is_elixir_installed
 from cluster.lab.beam.driver import Driver
 from cluster.lab.beam.options import BeamOptions

@@ -7,7 +7,7 @@ from itertools import pairwise
 import pytest
 
 from cluster.config import MS, SECOND
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.sim.interactive.commands import AdvanceTime, Replay, Rewind, SimCommand
 from cluster.sim.interactive.links import parse_link
 from cluster.sim.interactive.session import WatchSession

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster.config import TimeUs
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.values.findings import Finding
 from tests.addons.systems.tables import TABLES
 from tui.engines.findings import CandidateFinding, FindingDebouncer

@@ -14,8 +14,7 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.model import IncidentStage, StageName
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from cluster.values.observed import SystemTraits
-from cluster.values.snapshot import EngineInfo, RingTable
+from cluster.values.snapshot import EngineInfo, RingTable, SystemTraits
 from tests.addons.systems.tables import TABLES
 from tests.tui.observed_cluster import NAMES, TEMPLATE, A, B, C, ObservedCluster, even_layout
 from tui.engines.diagnoses import Trait

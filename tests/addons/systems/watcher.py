@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from time import monotonic, time_ns
 
 from cluster.analysis.incidents.model import Incident
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.values.members import MemberState, NodeId
 from tui.cli.text.status_report import build_status
 from tui.fold.fold import fold

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.config import SECOND
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import parse_fault

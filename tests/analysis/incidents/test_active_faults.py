@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from cluster.analysis.incidents.log import IncidentLog, update_incident_log
-from cluster.facts import Fact, FaultHealed, FaultInjected, Payload, ProbeMissed
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import FaultHealed, FaultInjected, ProbeMissed
 from cluster.values.faults import FaultKind
 from cluster.values.members import NodeId
 from tests.tui.story import N4, START

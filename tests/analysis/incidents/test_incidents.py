@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.log import INCIDENTS_MAX, IncidentLog, update_incident_log
 from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage, StageName
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     FaultHealed,
     FaultInjected,
     HintStored,
@@ -21,10 +21,10 @@ from cluster.facts import (
     NodeStarted,
     NodeStopped,
     ProbeMissed,
-    ProcessObserved,
     PulseReported,
     SnapshotTaken,
 )
+from cluster.facts.observer import ProcessObserved
 from cluster.values.members import Address, MemberState, NodeId
 from tests.message_data import extract_data
 from tests.tui.story import (

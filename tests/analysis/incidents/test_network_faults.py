@@ -7,7 +7,9 @@ import pytest
 from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.analysis.incidents.model import Incident
 from cluster.config import SECOND
-from cluster.facts import Fact, FaultHealed, FaultInjected, ProcessObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FaultHealed, FaultInjected
+from cluster.facts.observer import ProcessObserved
 from cluster.inputs import FaultChanged, SnapshotQuery
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim

@@ -13,7 +13,7 @@ from cluster.analysis.incidents.log import LOGGED_KINDS, IncidentLog, update_inc
 from cluster.analysis.incidents.member_views import ObservedCluster, ObservedNode, PeerStatus
 from cluster.analysis.incidents.sides import find_split
 from cluster.config import SECOND
-from cluster.facts import FaultHealed, FaultInjected
+from cluster.facts.node import FaultHealed, FaultInjected
 from cluster.values.members import ALIVE, DEAD, SUSPECT, MemberState, NodeId
 from tests.analysis.incidents.simulated import facts_of
 

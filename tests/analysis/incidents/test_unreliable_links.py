@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.facts import PulseReported
+from cluster.facts.node import PulseReported
 from cluster.values.link_evidence import CONTACT_US, LinkEvidence
 from tests.tui.rooms_story import settled
 from tests.tui.story import N4, START

@@ -13,7 +13,7 @@ from urllib.request import Request as HttpRequest
 from urllib.request import urlopen
 
 from cluster.api.http_client import MESSAGE_PACK
-from cluster.facts import decode_fact
+from cluster.facts.envelope import decode_fact
 from cluster.values.members import MemberState
 from tests.bench.drills.rig import ROOT, WORK, until
 from tests.bench.drills.system import Request, Switch, System

@@ -5,7 +5,7 @@ under client load.
 from __future__ import annotations
 
 from cluster.config import SECOND
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.sim.interactive.commands import (
     AdvanceTime,
     Setup,

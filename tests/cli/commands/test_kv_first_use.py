@@ -17,7 +17,8 @@ from msgspec.structs import replace
 import masterless
 from cluster.api.http_client import TLS
 from cluster.config import DEMO, RingConfig
-from cluster.facts import Fact, ProcessObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import ProcessObserved
 from cluster.values.members import Address, NodeId
 from masterless import Simulation
 from tests.tui.story import QUIET, scene_at

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from cluster.analysis.node_clocks import to_local_time
 from cluster.config import SECOND
-from cluster.facts import Fact, SnapshotTaken
+from cluster.facts.envelope import Fact
+from cluster.facts.node import SnapshotTaken
 from cluster.inputs import SnapshotQuery
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim

@@ -7,7 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.api.http_client import HANGS, OVERLOADED, REFUSES
-from cluster.facts import Fact, SnapshotTaken
+from cluster.facts.envelope import Fact
+from cluster.facts.node import SnapshotTaken
 from cluster.runtime.clock import now
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from cluster.values.request_failures import RequestFailure

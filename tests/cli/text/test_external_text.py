@@ -6,8 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.values.findings import Finding
-from cluster.values.observed import SystemTraits
-from cluster.values.snapshot import HintCount
+from cluster.values.snapshot import HintCount, SystemTraits
 from tests.tui.observed_cluster import NAMES, TEMPLATE, ObservedCluster
 from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.text.observed_report import MeasuredStageStatus, RecoveryStatus, format_recoveries

@@ -11,7 +11,8 @@ import msgspec
 import pytest
 
 from cluster.api.http_client import HttpApiClient
-from cluster.facts import Fact, PulseReported, TopicDelivered
+from cluster.facts.envelope import Fact
+from cluster.facts.node import PulseReported, TopicDelivered
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.values.members import Address, NodeId

@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager
 from random import Random
 
 from cluster.encryption import Keyring
-from cluster.facts import DropReason
+from cluster.facts.node import DropReason
 from cluster.inputs import PacketReceived
 from cluster.messages import Compound, Hello, Message, Packet, Ping
 from cluster.runtime.network import addresses

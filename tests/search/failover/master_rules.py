@@ -6,7 +6,7 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from cluster.effects import DiskWrite, PutRecord
-from cluster.facts import TermBegan, TermEnded
+from cluster.facts.node import TermBegan, TermEnded
 from cluster.inputs import Booted
 from cluster.masters.failover_terms import _TERM_KEY
 from cluster.masters.replication import WriteStamp, write_stamp_of

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from cluster.effects import Emit
-from cluster.facts import TermBegan, TermEnded
+from cluster.facts.node import TermBegan, TermEnded
 from cluster.inputs import Booted
 from cluster.masters.origins import _ORIGINS_KEY, _SavedOrigins
 from cluster.messages import HeartbeatAck

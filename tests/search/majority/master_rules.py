@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from cluster.effects import Persist, PutRecord, Reply
-from cluster.facts import MasterChosen, TermBegan
+from cluster.facts.node import MasterChosen, TermBegan
 from cluster.inputs import Booted, RequestReceived, TimerFired
 from cluster.masters.replication import NO_WRITE, WriteStamp, write_stamp_of
 from cluster.messages import (

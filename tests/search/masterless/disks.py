@@ -13,7 +13,8 @@ from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import context_covers
 from cluster.sim.invariants.durability import WriteSurvivalInvariant, _superseded_write_op_ids
 from cluster.values.receipts import Receipt
-from cluster.values.versions import EMPTY, Context, Versions, join_contexts, merge
+from cluster.values.replicas import Context
+from cluster.values.versions import EMPTY, Versions, join_contexts, merge
 from tests.search.key_history import ListCheck
 from tests.search.steps import Step
 

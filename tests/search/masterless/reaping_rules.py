@@ -14,7 +14,8 @@ from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import context_covers
 from cluster.store.tombstones import REAPED_KEYS_BLOB, _ReapedKey
 from cluster.values.members import NodeId
-from cluster.values.versions import Context, Versions, has_value, join_contexts, same_versions
+from cluster.values.replicas import Context
+from cluster.values.versions import Versions, has_value, join_contexts, same_versions
 from tests.search.steps import Step
 
 if TYPE_CHECKING:

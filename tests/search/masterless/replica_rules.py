@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from cluster.analysis.history import decode_value
 from cluster.effects import DropHint, Persist, PutHint, PutRecord, Reply
-from cluster.facts import RingChanged
+from cluster.facts.node import RingChanged
 from cluster.inputs import Booted, PersistRefused, RequestReceived
 from cluster.messages import (
     GetRequest,
@@ -23,7 +23,8 @@ from cluster.sim.disk import Disk
 from cluster.sim.invariants.base import context_covers
 from cluster.store.ring import Ring
 from cluster.values.members import LEFT, MemberState, NodeId
-from cluster.values.versions import EMPTY, Context, Versions, was_ever_written
+from cluster.values.replicas import Context
+from cluster.values.versions import EMPTY, Versions, was_ever_written
 from tests.search.steps import Step
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from cluster.effects import DiskWrite, DropRecord, Emit, PutMeta
-from cluster.facts import (
+from cluster.facts.node import (
     DrainEnded,
     DrainProgressed,
     MemberChanged,

@@ -9,8 +9,10 @@ from typing import TYPE_CHECKING, NamedTuple
 from cluster.effects import DiskWrite, DropRecord, PutHint, PutRecord
 from cluster.sim.disk import Disk
 from cluster.sim.hosts import Host
-from cluster.values.rooms import decode_checkpoint, room_key, room_name_from_key
-from cluster.values.versions import Context, Sibling
+from cluster.values.replicas import Context
+from cluster.values.room_records import decode_checkpoint
+from cluster.values.rooms import room_key, room_name_from_key
+from cluster.values.versions import Sibling
 from tests.search.rooms.ledger import entries_of, openings_in
 from tests.search.steps import Step
 

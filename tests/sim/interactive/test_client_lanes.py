@@ -6,7 +6,8 @@ import pytest
 
 from cluster.analysis.write_attempts import WriteAttempts
 from cluster.config import SECOND
-from cluster.facts import Fact, WritesAudited
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import WritesAudited
 from cluster.sim.clients import quiz
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import InteractiveSim, WatchSession

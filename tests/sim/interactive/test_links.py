@@ -11,7 +11,7 @@ from msgspec.structs import fields, replace
 
 import masterless
 from cluster.config import SECOND
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.sim.interactive.commands import AdvanceTime, Replay, Setup
 from cluster.sim.interactive.links import (
     DEFAULT_SETUP,

@@ -7,7 +7,8 @@ from typing import Literal
 import pytest
 
 from cluster.config import SECOND
-from cluster.facts import Fact, MessageReceived, OperationFinished
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MessageReceived, OperationFinished
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.sim.interactive.commands import AdvanceTime, Rewind, Setup
 from cluster.sim.interactive.manual_requests import (

@@ -10,7 +10,9 @@ from functools import cache
 import pytest
 
 from cluster.config import SECOND
-from cluster.facts import Fact, MessageReceived, MessageSent, WatchSampled
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MessageReceived, MessageSent
+from cluster.facts.observer import WatchSampled
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import WATCHED, WatchSession, sample_evenly
 from cluster.sim.simulator import FAULT_SOURCE, START

@@ -11,16 +11,16 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cluster.config import MS, SECOND
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     FaultHealed,
     FaultInjected,
     MessageReceived,
     MessageSent,
     PulseReported,
     TermBegan,
-    WorkloadCounted,
 )
+from cluster.facts.observer import WorkloadCounted
 from cluster.sim.interactive.commands import (
     AdvanceTime,
     Rewind,

@@ -10,15 +10,8 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
 from cluster.effects import DropRecord, Persist, PutRecord
-from cluster.facts import (
-    Fact,
-    FaultInjected,
-    MemberChanged,
-    NodeStarted,
-    Payload,
-    PulseReported,
-    RingChanged,
-)
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import FaultInjected, MemberChanged, NodeStarted, PulseReported, RingChanged
 from cluster.messages import WriteResponse
 from cluster.sim.clients.keys import KeyOperationLog
 from cluster.sim.faults import TimedFault

@@ -16,8 +16,9 @@ from cluster.sim.invariants.base import InvariantBrokenError, ViolationCode
 from cluster.sim.invariants.typed_values import CrdtValueInvariant
 from cluster.values.crdt import CounterAdd, SetAdd, SetRemove, Update
 from cluster.values.members import NodeId
+from cluster.values.replicas import Context
 from cluster.values.typed_records import apply_crdt_update
-from cluster.values.versions import EMPTY, Context, Versions
+from cluster.values.versions import EMPTY, Versions
 from tests.message_data import extract_data
 from tests.sim.invariants.test_invariants import judged
 

@@ -9,7 +9,8 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import FaultInjected, WorkloadCounted
+from cluster.facts.node import FaultInjected
+from cluster.facts.observer import WorkloadCounted
 from cluster.values.members import NodeId
 from talk.pictures.answers import paint_kill_counts, paint_workload_totals
 from talk.pictures.nodes import chart_maximum, paint_nodes

@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import WorkloadCounted
+from cluster.facts.observer import WorkloadCounted
 from talk.pictures.phone import CHOICES, GOT_IT, WORD, paint_quiz_player_phone
 from tui.draw.big_font import render_large_text
 

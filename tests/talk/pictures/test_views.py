@@ -7,7 +7,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import MessageReceived, MessageSent
+from cluster.facts.node import MessageReceived, MessageSent
 from talk.deck.model import Diagram, Slide
 from talk.pictures.views.owners import paint_owners
 from talk.stage.beam.cluster import BeamRecording, TimedLine

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.experiments.pairs.model import PAIRS
-from cluster.facts import Fact, NodeStopped
+from cluster.facts.envelope import Fact
+from cluster.facts.node import NodeStopped
 from talk.cli import BUNDLED_DECK, TITLE_KEY_HINT
 from talk.deck.parser import open_deck
 from talk.stage.app import CALM_S, StageApp, StageOptions

@@ -10,7 +10,9 @@ from hypothesis import strategies as st
 
 from cluster.config import MS, SECOND
 from cluster.experiments.pairs.model import AssertionResult, ExperimentRecord
-from cluster.facts import Fact, HintStored, Payload, RoomExited, WorkloadCounted
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import HintStored, RoomExited
+from cluster.facts.observer import WorkloadCounted
 from cluster.values.members import NodeId
 from cluster.values.rooms import Token
 from talk.deck.model import ALL, ClaimTimingRule, DeckClaim, Predicate, Relation, Slide

@@ -10,7 +10,9 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.facts import Fact, MessagesObserved, RoomCounted, StallNoticed, TermRefused
+from cluster.facts.envelope import Fact
+from cluster.facts.node import StallNoticed, TermRefused
+from cluster.facts.observer import MessagesObserved, RoomCounted
 from cluster.values.members import NodeId
 from cluster.values.process_messages import ProcessMessage, ProcessRef
 from talk.deck.model import ALL

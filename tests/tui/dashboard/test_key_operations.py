@@ -13,7 +13,7 @@ from textual.events import Paste
 
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
-from cluster.values.versions import ReplicaJson
+from cluster.values.replicas import ReplicaJson
 from tests.tui.headless import FakeHands, dashboard, letters, see, see_cluster, see_notice
 from tests.tui.story import DEAD, N4, QUIET, scene_at, view_at
 from tui.dashboard import key_inspector

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.facts import FaultInjected
+from cluster.facts.node import FaultInjected
 from cluster.messages import PutRequest
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest

@@ -7,7 +7,9 @@ from typing import Any
 import pytest
 
 from cluster.config import MS, SECOND
-from cluster.facts import Fact, FaultInjected, ProcessObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FaultInjected
+from cluster.facts.observer import ProcessObserved
 from cluster.inputs import FaultChanged
 from cluster.runtime import clock
 from cluster.sim.interactive.commands import SimCommand

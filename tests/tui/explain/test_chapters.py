@@ -9,7 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.facts import CopyObserved, Fact
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import CopyObserved
 from tests.tui.screens.overview.layout_checks import Drawing
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.explain.active_faults import leading_link_episode

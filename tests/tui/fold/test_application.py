@@ -6,7 +6,8 @@ import pytest
 from msgspec import msgpack
 from msgspec.structs import replace
 
-from cluster.facts import FaultHealed, FaultInjected, ProcessObserved, WritesAudited
+from cluster.facts.node import FaultHealed, FaultInjected
+from cluster.facts.observer import ProcessObserved, WritesAudited
 from cluster.values.members import Address
 from cluster.values.process_messages import MessageOutcome
 from cluster.values.writes import FaultAudit, NodeAudit

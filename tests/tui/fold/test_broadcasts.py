@@ -11,7 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.facts import Fact, Payload, PulseReported, TopicDelivered, TopicPublished
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import PulseReported, TopicDelivered, TopicPublished
 from cluster.values.members import NodeId
 from cluster.values.snapshot import OperationRates, TopicCounts
 from tests.tui.story import START

@@ -8,7 +8,8 @@ import msgspec
 import pytest
 
 from cluster.config import SECOND
-from cluster.facts import CopyObserved, Fact
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import CopyObserved
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START

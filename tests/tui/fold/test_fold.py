@@ -12,8 +12,8 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import (
     FactsLost,
     FaultHealed,
     FaultInjected,
@@ -24,11 +24,10 @@ from cluster.facts import (
     MessageReceived,
     MessageSent,
     NodeStarted,
-    Payload,
     StallNoticed,
     SuspicionRaised,
-    WindowClosed,
 )
+from cluster.facts.observer import WindowClosed
 from cluster.values.members import MemberState, NodeId
 from tests.tui.every_fact import CLAIM, EVERY
 from tests.tui.story import (

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.facts import CopyObserved, Fact, KeyFollowed
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import CopyObserved, KeyFollowed
 from cluster.values.members import NodeId
-from cluster.values.versions import Kind, ReplicaJson, SiblingJson
+from cluster.values.replicas import Kind, ReplicaJson, SiblingJson
 from tui.fold.fold import fold
 from tui.status.details.key_copies import key_copies
 from tui.view.model import OBSERVER, ClusterView, NodeView

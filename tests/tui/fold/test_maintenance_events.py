@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.facts import CopiesDropped, Fact, Payload, TreeCompared
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import CopiesDropped, TreeCompared
 from cluster.values.members import NodeId
 from tests.tui.status.diagnoses import figures
 from tui.fold.fold import fold

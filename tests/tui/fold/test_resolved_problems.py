@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.facts import Fact, ProcessObserved, ServiceObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import ProcessObserved, ServiceObserved
 from cluster.values.findings import Finding
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.fold.fold import fold

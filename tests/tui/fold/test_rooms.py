@@ -12,15 +12,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import (
     NameClaimed,
     NameFenced,
     NameLost,
     NameWon,
     NodeStarted,
-    Payload,
-    ProcessObserved,
     RoomCheckpointed,
     RoomExited,
     RoomMoveBegan,
@@ -28,6 +26,7 @@ from cluster.facts import (
     RoomMoveFailed,
     RoomStarted,
 )
+from cluster.facts.observer import ProcessObserved
 from cluster.values.members import Address, NodeId
 from cluster.values.rooms import NO_TOKEN, Token
 from tests.tui.fold.test_fold import UNSHRUNK, shuffled

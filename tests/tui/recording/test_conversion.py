@@ -13,16 +13,15 @@ from msgspec.structs import replace
 import masterless
 from cluster.analysis.node_problems import OVERDUE_US, is_disk_hung
 from cluster.experiments.pairs.model import ExperimentRecord, Metric
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import (
     FaultInjected,
     MessageDropped,
     OperationStarted,
-    Payload,
     PersistFailed,
     PulseReported,
-    ServiceObserved,
 )
+from cluster.facts.observer import ServiceObserved
 from cluster.inputs import SnapshotQuery
 from cluster.values.findings import Finding
 from cluster.values.key_names import is_about_key, key_label, reported_name

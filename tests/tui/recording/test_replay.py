@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 from textual.pilot import Pilot
 
-from cluster.facts import ProcessObserved
+from cluster.facts.observer import ProcessObserved
 from cluster.values.members import Address, NodeId
 from tests.tui.headless import (
     COLOUR,

@@ -8,7 +8,8 @@ from functools import cache
 
 from msgspec.structs import replace
 
-from cluster.facts import Fact, RingChanged
+from cluster.facts.envelope import Fact
+from cluster.facts.node import RingChanged
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import FollowedMaster, RingTable
 from tests.tui.narrator import names, table

@@ -7,7 +7,9 @@ from itertools import groupby, product
 import pytest
 
 from cluster.config import SECOND
-from cluster.facts import Fact, FaultInjected, Payload, WritesAudited, WritesCounted
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import FaultInjected
+from cluster.facts.observer import WritesAudited, WritesCounted
 from cluster.values.members import NodeId
 from cluster.values.writes import NodeWrites, WriteSpan
 from tests.tui.story import QUIET, view_at

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import Fact, PulseReported
+from cluster.facts.envelope import Fact
+from cluster.facts.node import PulseReported
 from cluster.values.members import MemberState, NodeId
 from masterless_addons.systems.serf.replies import parse_log_fact
 from tests.tui.picture import assert_golden_body

@@ -8,7 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND, ArchitectureName
-from cluster.facts import Fact, ServiceObserved, WindowClosed
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import ServiceObserved, WindowClosed
 from cluster.values.findings import Finding
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.draw.frame import Frame, style_by_id

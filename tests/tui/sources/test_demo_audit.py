@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from cluster.facts import ProcessObserved
+from cluster.facts.observer import ProcessObserved
 from cluster.lab.demo import Demo, DemoOptions
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.fault_actions import parse_fault

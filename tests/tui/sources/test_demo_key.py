@@ -12,7 +12,8 @@ from msgspec.structs import replace
 from cluster.api.http_client import HttpApiClient, key_url_path
 from cluster.demo_key.writer import CONTENT_TYPE, DemoKeyWriter, WriterOrder
 from cluster.effects import Response
-from cluster.facts import CopyObserved, Fact, KeyFollowed
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import CopyObserved, KeyFollowed
 from cluster.inputs import Request
 from cluster.lab.demo import Demo
 from cluster.lab.options import DemoOptions
@@ -22,7 +23,8 @@ from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.fault_actions import FaultAction
 from cluster.values.members import Address, NodeId
-from cluster.values.versions import EMPTY, ReplicaJson, SiblingJson
+from cluster.values.replicas import ReplicaJson, SiblingJson
+from cluster.values.versions import EMPTY
 from tests.api.fake_node import FakeNode, window
 from tui.dashboard.key_inspector import could_read_repair
 from tui.fold.fold import fold

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import STAGES
 from cluster.config import SECOND
-from cluster.facts import Fact, FactsLost, SnapshotTaken
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FactsLost, SnapshotTaken
 from cluster.inputs import SnapshotQuery
 from cluster.lab.local_cluster import LocalCluster
 from cluster.runtime.feeds import IncidentFacts

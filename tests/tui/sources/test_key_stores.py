@@ -11,7 +11,9 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.effects import Response
-from cluster.facts import Fact, OperationStarted, WatchSampled
+from cluster.facts.envelope import Fact
+from cluster.facts.node import OperationStarted
+from cluster.facts.observer import WatchSampled
 from cluster.inputs import Request
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.sim.interactive.commands import Setup

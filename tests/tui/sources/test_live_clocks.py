@@ -12,7 +12,9 @@ from aiohttp.test_utils import TestServer
 from cluster.analysis.clock_offsets import OffsetRange
 from cluster.analysis.node_clocks import NodeClocks
 from cluster.config import SECOND
-from cluster.facts import ClockCompared, Fact, StallNoticed
+from cluster.facts.envelope import Fact
+from cluster.facts.node import StallNoticed
+from cluster.facts.observer import ClockCompared
 from cluster.values.members import Address, NodeId
 from tui.sources.clock_watcher import ClockWatcher
 from tui.sources.live import LiveSource

@@ -7,7 +7,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import PulseReported, RingsObserved, TrafficObserved
+from cluster.facts.node import PulseReported
+from cluster.facts.observer import RingsObserved, TrafficObserved
 from cluster.values.members import NodeId
 from cluster.values.observed import (
     NOT_REPORTED,

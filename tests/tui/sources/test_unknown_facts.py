@@ -10,15 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.facts import (
-    KIND_MAX,
-    Fact,
-    KindUnknown,
-    NodeStopped,
-    Payload,
-    decode_fact,
-    decode_facts,
-)
+from cluster.facts.envelope import KIND_MAX, Fact, KindUnknown, Payload, decode_fact, decode_facts
+from cluster.facts.node import NodeStopped
 from cluster.values.members import NodeId
 from tests.tui.every_fact import EVERY
 from tests.tui.story import QUIET, scene_at, view_at

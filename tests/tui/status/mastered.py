@@ -8,16 +8,16 @@ from functools import lru_cache
 from typing import Final
 
 from cluster.config import ArchitectureName
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     FaultHealed,
     FaultInjected,
     MasterChosen,
-    ProcessObserved,
     TermBegan,
     TermEnded,
     WritesDiscarded,
 )
+from cluster.facts.observer import ProcessObserved
 from cluster.values.members import Address, NodeId
 from cluster.values.snapshot import FollowedMaster
 from tests.tui.narrator import ALIVE, DEAD_STATE, MS, SECOND, START, SUSPECT, Teller

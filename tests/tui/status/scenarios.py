@@ -11,18 +11,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.log import IncidentLog
-from cluster.facts import (
-    Fact,
-    FactsLost,
-    HintCount,
-    MemberChanged,
-    Payload,
-    PersistFailed,
-    RoomExited,
-    RoomStarted,
-    WatchSampled,
-    WorkloadCounted,
-)
+from cluster.facts import HintCount
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import FactsLost, MemberChanged, PersistFailed, RoomExited, RoomStarted
+from cluster.facts.observer import WatchSampled, WorkloadCounted
 from cluster.values.members import MemberState, NodeId
 from cluster.values.rooms import Token
 from cluster.values.snapshot import DrainRow, RecentOperations, RingTable

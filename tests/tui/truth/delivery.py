@@ -27,18 +27,13 @@ from msgspec.structs import replace
 from cluster.analysis.node_clocks import to_local_time
 from cluster.api.routes_admin import GATHER_S
 from cluster.config import MS, SECOND
-from cluster.facts import (
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.node import FactsLost, FaultHealed, FaultInjected, NodeStopped, SnapshotTaken
+from cluster.facts.observer import (
     CopyObserved,
     DisksAudited,
-    Fact,
-    FactsLost,
-    FaultHealed,
-    FaultInjected,
     KeyFollowed,
-    NodeStopped,
-    Payload,
     ProcessObserved,
-    SnapshotTaken,
     WindowClosed,
 )
 from cluster.sim.hosts import Host

@@ -12,7 +12,9 @@ from math import ceil
 from typing import Any, Final
 
 from cluster.config import SECOND
-from cluster.facts import Fact, NodeStarted, PulseReported, WorkloadCounted
+from cluster.facts.envelope import Fact
+from cluster.facts.node import NodeStarted, PulseReported
+from cluster.facts.observer import WorkloadCounted
 from cluster.messages import KINDS, Compound, GetRequest, Refusal
 from cluster.sim.interactive.commands import SimCommand
 from tests.tui.truth.delivery import StreamedCluster

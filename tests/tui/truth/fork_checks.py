@@ -12,13 +12,14 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.facts import CopyObserved, DisksAudited, Fact
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import CopyObserved, DisksAudited
 from cluster.messages import DeleteRequest, PutRequest
 from cluster.sim.interactive.commands import ObserveKey, SimCommand
 from cluster.store.ring import partition_of
+from cluster.values.replicas import Context
 from cluster.values.versions import (
     EMPTY,
-    Context,
     Sibling,
     Versions,
     contains_or_supersedes,

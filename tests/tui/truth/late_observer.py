@@ -12,7 +12,9 @@ from typing import Final, NamedTuple
 
 from cluster.api.http_client import HANGS
 from cluster.config import DEMO, SECOND, ArchitectureName, Config
-from cluster.facts import Fact, MessageReceived, MessageSent, SnapshotTaken, WindowTried
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MessageReceived, MessageSent, SnapshotTaken
+from cluster.facts.observer import WindowTried
 from cluster.inputs import SnapshotQuery
 from cluster.runtime.feeds import IncidentFacts
 from cluster.values.members import MemberState, NodeId

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.member_views import RECENT_US
 from cluster.config import SECOND
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.values.members import NodeId
 from tests.tui.truth.picture_judge import Judge
 from tests.tui.truth.run import REPORT_US

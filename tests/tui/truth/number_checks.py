@@ -15,7 +15,7 @@ from math import ceil
 from typing import Any, Final
 
 from cluster.config import MS, SECOND
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.sim.interactive.commands import SimCommand
 from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.placement_checks import placement_rules

@@ -11,7 +11,8 @@ from random import Random
 from typing import Final
 
 from cluster.config import SECOND, ArchitectureName
-from cluster.facts import Fact, ProcessObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import ProcessObserved
 from cluster.inputs import FaultChanged
 from cluster.runtime.network.faults import TransportFault, TransportFaults
 from cluster.values.members import NodeId

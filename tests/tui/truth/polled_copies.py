@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from cluster.config import SECOND
-from cluster.facts import CopyObserved, KeyFollowed, ProcessObserved
+from cluster.facts.observer import CopyObserved, KeyFollowed, ProcessObserved
 from cluster.values.members import NodeId
 from tui.sources.copy_poller import LOCAL_INTERVAL_S, REPLICATION_S, REQUEST_TIMEOUT_S
 

@@ -10,7 +10,8 @@ from random import Random
 from typing import Final, NamedTuple, get_args
 
 from cluster.config import MS, SECOND, ArchitectureName
-from cluster.facts import Fact, MessageReceived, MessageSent
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MessageReceived, MessageSent
 from cluster.sim.faults import TimedFault
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import HARMLESS, InteractiveSim

@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import MS
-from cluster.facts import Fact, FactsLost, SnapshotTaken, WindowClosed
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FactsLost, SnapshotTaken
+from cluster.facts.observer import WindowClosed
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.delivery import StreamedCluster
 

@@ -10,7 +10,9 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.facts import Fact, PulseReported, WorkloadCounted
+from cluster.facts.envelope import Fact
+from cluster.facts.node import PulseReported
+from cluster.facts.observer import WorkloadCounted
 from cluster.messages import PutRequest
 from cluster.report import NodeStatusReporter
 from cluster.sim.clients import quiz

@@ -6,7 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.api.http_client import HANGS, REFUSES
-from cluster.facts import Fact, FaultInjected, ProcessObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FaultInjected
+from cluster.facts.observer import ProcessObserved
 from tests.tui.truth.liveness_checks import LATE_MAX_US, Observer, OverloadedRun
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.schedules import Schedule, draw_schedule

@@ -7,7 +7,8 @@ from functools import cached_property
 import pytest
 
 from cluster.config import MS
-from cluster.facts import Fact, HintsDelivered, PartitionFilled, TreeCompared
+from cluster.facts.envelope import Fact
+from cluster.facts.node import HintsDelivered, PartitionFilled, TreeCompared
 from tests.tui.truth.delivery import Delivery, StreamedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule
 from tests.tui.truth.picture_checks import Mark, marks_of

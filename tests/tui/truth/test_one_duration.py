@@ -8,7 +8,7 @@ import pytest
 
 from cluster.analysis.incidents.model import Incident
 from cluster.config import MS, ArchitectureName
-from cluster.facts import FaultHealed, FaultInjected
+from cluster.facts.node import FaultHealed, FaultInjected
 from cluster.inputs import FaultChanged
 from cluster.messages import PutRequest
 from tests.tui.truth.delivery import CONNECT_US, Delivery

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.facts import Fact, WindowClosed
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import WindowClosed
 from cluster.values.members import NodeId
 from tests.tui.truth.late_checks import screen_text
 from tests.tui.truth.late_observer import Schedule, Step

@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterable
 
 import pytest
 
-from cluster.facts import Fact, FaultHealed, FaultInjected
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FaultHealed, FaultInjected
 from tests.tui.truth.adapter_views import ADAPTER_VIEWS
 from tests.tui.truth.comparison import contradictions
 from tests.tui.truth.scenario_run import ScenarioRun

@@ -10,7 +10,7 @@ import pytest
 
 from cluster.config import MS, SECOND
 from cluster.demo_key.written_keys import KEYS_MAX
-from cluster.facts import DisksAudited
+from cluster.facts.observer import DisksAudited
 from cluster.messages import DeleteRequest, ReadResponse
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.manual_faults import FaultRefusedError

@@ -8,7 +8,9 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, PROFILES, SECOND
-from cluster.facts import Fact, RingChanged, WorkloadCounted
+from cluster.facts.envelope import Fact
+from cluster.facts.node import RingChanged
+from cluster.facts.observer import WorkloadCounted
 from cluster.values.members import NodeId
 from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule, Step

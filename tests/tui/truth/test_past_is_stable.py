@@ -9,7 +9,8 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.member_views import affected_member
 from cluster.config import PROFILES, SECOND
-from cluster.facts import Fact, MemberChanged, SnapshotTaken
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MemberChanged, SnapshotTaken
 from cluster.values.members import MemberState
 from tests.tui.truth.delivery import StreamedCluster
 from tests.tui.truth.late_observer import LateObserver, Schedule

@@ -9,7 +9,7 @@ import pytest
 from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.analysis.incidents.model import IncidentStage
 from cluster.config import MS, SECOND
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.messages import PutRequest, WriteResponse
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession

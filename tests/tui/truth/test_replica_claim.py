@@ -9,7 +9,9 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import INTERACTIVE, MS, PROFILES, SECOND
-from cluster.facts import CopyObserved, Fact, FaultInjected, HintsExpired, ProcessObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FaultInjected, HintsExpired
+from cluster.facts.observer import CopyObserved, ProcessObserved
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.simulator import World

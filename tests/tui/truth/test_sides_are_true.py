@@ -6,7 +6,8 @@ from random import Random
 
 import pytest
 
-from cluster.facts import Fact, FaultHealed, FaultInjected
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FaultHealed, FaultInjected
 from tests.tui.truth.scenario_run import ScenarioRun
 from tests.tui.truth.scenarios import ARCHITECTURES, Scenario, Step
 from tests.tui.truth.sides_checks import sides_match_links

@@ -7,7 +7,8 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import Fact, HintStored, PulseReported
+from cluster.facts.envelope import Fact
+from cluster.facts.node import HintStored, PulseReported
 from tests.tui.truth.scenario_run import ScenarioRun
 from tests.tui.truth.scenarios import Scenario
 from tests.tui.truth.skip_checks import unneeded_stages

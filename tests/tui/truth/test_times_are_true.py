@@ -8,7 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS
-from cluster.facts import Fact, HintsDelivered
+from cluster.facts.envelope import Fact
+from cluster.facts.node import HintsDelivered
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.members import MemberState, NodeId
 from tests.tui.truth.delivery import StreamedCluster

@@ -9,7 +9,9 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.facts import CopyObserved, Fact, MemberChanged
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MemberChanged
+from cluster.facts.observer import CopyObserved
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.store.arrivals import ArrivalLog
 from cluster.store.replica import Replica

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.member_views import OBSERVED_KINDS
 from cluster.config import MS
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.values.members import NodeId
 from tests.tui.truth.scenario_run import ScenarioRun
 from tests.tui.truth.scenarios import Scenario

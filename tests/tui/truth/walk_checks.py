@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from cluster.config import SECOND
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.sim.interactive.commands import SimCommand
 from cluster.sim.simulator import START
 from tests.tui.headless import COLOUR

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from cluster.facts import MessageReceived, MessageSent
+from cluster.facts.node import MessageReceived, MessageSent
 from cluster.inputs import PacketReceived
 from cluster.messages import Compound, GetRequest, ReplicaValue
 from cluster.sim.faults import TimedFault

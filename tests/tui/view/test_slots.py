@@ -12,7 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.facts import PulseReported
+from cluster.facts.node import PulseReported
 from tests.tui.truth.figure_ledger import CountedCluster
 from tui.fold.nodes import apply_metrics_report
 from tui.status.details.metrics import SPAN_US

@@ -10,7 +10,7 @@ from cluster.api.http_client import HttpApiClient
 from cluster.lab.demo import Demo
 from cluster.lab.options import DemoOptions
 from cluster.values.members import NodeId
-from cluster.values.versions import ReplicaJson
+from cluster.values.replicas import ReplicaJson
 from tests.tui.story import QUIET, scene_at
 from tests.tui.web.served_dashboard import Viewer, served, viewer
 from tui.dashboard.key_inspector import NOT_SHARED, KeyInspector

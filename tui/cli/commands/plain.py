@@ -15,7 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from cluster.errors import ExitStatus
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.lab.cluster import ONE_COPY, replication_factor_for
 from cluster.lab.demo import Demo, DemoOptions, listen_for_stop_signals
 from cluster.runtime.tasks import cancel_and_wait

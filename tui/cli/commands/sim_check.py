@@ -19,7 +19,8 @@ from msgspec.structs import replace
 
 from cluster.analysis.exports import export_elle_files, format_shiviz_log
 from cluster.config import SECOND
-from cluster.facts import Fact, MessageReceived, MessageSent
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MessageReceived, MessageSent
 from cluster.output_files import ELLE_HISTORY, HISTORY, SHIVIZ_LOG, OutputKind
 from cluster.sim.clients.keys import jepsen_history, jepsen_rows
 from cluster.sim.options import REPORTED_FAILURE_NODES, SimOptions

@@ -28,7 +28,8 @@ from cluster.analysis.incidents.model import (
     one_incident_per_node,
 )
 from cluster.config import SECOND
-from cluster.facts import FactId, SnapshotTaken
+from cluster.facts.envelope import FactId
+from cluster.facts.node import SnapshotTaken
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RECENT_US
 from tui.cli.cluster_queries import FailureHistory

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.facts import OperationStarted
+from cluster.facts.node import OperationStarted
 from cluster.values.key_names import is_about_key
 from tui.dashboard.path.situation import Situation
 from tui.guided import ShownRead

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from cluster.facts import HintStored, OperationFinished, OperationStarted
+from cluster.facts.node import HintStored, OperationFinished, OperationStarted
 from cluster.values.key_names import KeyName
 from cluster.values.members import NodeId
 from tui.explain.meaning import Meaning

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from cluster.facts import HintStored
+from cluster.facts.node import HintStored
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from tui.explain.background import OTHER_CLIENTS

@@ -8,7 +8,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.facts import Fact, HintStored, MessageReceived, MessageSent, ProbeMissed
+from cluster.facts.envelope import Fact
+from cluster.facts.node import HintStored, MessageReceived, MessageSent, ProbeMissed
 from cluster.values.members import NodeId
 from tui.fold.episodes.reports import with_reports
 from tui.fold.episodes.scope import Scope

@@ -11,10 +11,12 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from cluster.facts import CopyObserved, Fact, TransferFinished
+from cluster.facts.envelope import Fact
+from cluster.facts.node import TransferFinished
+from cluster.facts.observer import CopyObserved
 from cluster.values.members import NodeId
+from cluster.values.replicas import ReplicaJson
 from cluster.values.snapshot import RingTable
-from cluster.values.versions import ReplicaJson
 from tui.fold.episodes.reports import receives_partitions
 from tui.fold.episodes.scope import Scope
 from tui.status.details.key_copies import known_values

@@ -11,7 +11,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.values.members import NOBODY, NodeId
-from cluster.values.versions import ReplicaJson, join_contexts
+from cluster.values.replicas import ReplicaJson
+from cluster.values.versions import join_contexts
 from tui.fold.episodes.scope import Scope
 from tui.fold.episodes.snapshots import latest_writes_only
 from tui.view.episodes.model import END, OBSERVATION_US, ClusterSnapshot, Episode

@@ -15,7 +15,8 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.member_views import ActiveFault
 from cluster.config import SECOND
-from cluster.facts import Fact, MessageSent, ProbeMissed
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MessageSent, ProbeMissed
 from cluster.values.members import NodeId
 from tui.fold.episodes.examples import IndexSince, arrivals_of, messages_after
 from tui.status.stories.story import LATE_US

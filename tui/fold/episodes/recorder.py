@@ -13,11 +13,10 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.log import IncidentLog
 from cluster.analysis.incidents.model import Incident
 from cluster.config import SECOND
-from cluster.facts import (
-    CopyObserved,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     DrainEnded,
     DrainProgressed,
-    Fact,
     FaultInjected,
     HintStored,
     MemberChanged,
@@ -25,6 +24,7 @@ from cluster.facts import (
     TransferFinished,
     WritesDiscarded,
 )
+from cluster.facts.observer import CopyObserved
 from cluster.values.members import MemberState, NodeId
 from tui.fold.episodes.examples import with_indirect_probes, with_latest_writes
 from tui.fold.episodes.followed_key import awaits_observation, with_observed_copy, with_transfer

@@ -8,9 +8,9 @@ from typing import Final, get_args
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident
-from cluster.facts import (
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     DrainEnded,
-    Fact,
     HintsDelivered,
     MasterChosen,
     MemberChanged,

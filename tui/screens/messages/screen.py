@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.facts import (
-    MemberChanged,
-)
+from cluster.facts.node import MemberChanged
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, dim_legend_entries, fit, paint_panel, paste_with_click_targets
 from tui.explain.followed import find_own_read

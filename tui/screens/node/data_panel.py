@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.node_problems import is_disk_low
 from cluster.config import NEVER_US, MembershipConfig
-from cluster.facts import SuspicionEvidence
+from cluster.facts.node import SuspicionEvidence
 from cluster.membership.suspicion import suspicion_timeout_us
 from cluster.values.members import MemberState
 from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.facts import WritesAudited
+from cluster.facts.observer import WritesAudited
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.writes import WriteSpan
 from tui.draw.axis import TimeAxis

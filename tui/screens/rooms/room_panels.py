@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from heapq import nlargest
 from typing import Final
 
-from cluster.facts import Fact, NameClaimed, NameFenced, RoomExited
+from cluster.facts.envelope import Fact
+from cluster.facts.node import NameClaimed, NameFenced, RoomExited
 from cluster.values.members import natural_sort_key
 from tui.draw.frame import ROOM, Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_panel

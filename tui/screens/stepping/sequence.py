@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.facts import Fact, MessageSent
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MessageSent
 from cluster.values import steps as values
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.steps import RESPONSE_KINDS, StepMessage, StepNote

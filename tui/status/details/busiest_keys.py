@@ -15,7 +15,7 @@ from math import sqrt
 from typing import Final
 
 from cluster.config import SECOND
-from cluster.facts import OperationStarted
+from cluster.facts.node import OperationStarted
 from cluster.values.key_names import KeyName, reported_name
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable

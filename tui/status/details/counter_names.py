@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import pairwise
 
-from cluster.values.versions import Context, node_of_actor
+from cluster.values.replicas import Context
+from cluster.values.versions import node_of_actor
 from tui.status.stories.message_wording import ordinal
 
 

@@ -6,7 +6,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.values.versions import Context, node_of_actor
+from cluster.values.replicas import Context
+from cluster.values.versions import node_of_actor
 from tui.status.details.counter_names import explain_further_counters
 from tui.status.details.key_copies import KeyCopies, key_copies
 from tui.status.details.key_detail import format_context

@@ -16,7 +16,8 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
-from cluster.values.versions import Arrival, Context, ReplicaJson, join_contexts
+from cluster.values.replicas import Arrival, Context, ReplicaJson
+from cluster.values.versions import join_contexts
 from tui.status.details.key_detail import is_mergeable, key_hash_partition_and_owners
 from tui.status.details.key_writes import (
     KeyWrite,

@@ -16,17 +16,13 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.config import MS
-from cluster.facts import (
-    Fact,
-    HintStored,
-    OperationFinished,
-    ReadRepaired,
-    SiblingsKept,
-)
+from cluster.facts.envelope import Fact
+from cluster.facts.node import HintStored, OperationFinished, ReadRepaired, SiblingsKept
 from cluster.store.ring import key_hash, partition_of
 from cluster.values.members import NodeId
+from cluster.values.replicas import Context, ReplicaJson, SiblingJson
 from cluster.values.snapshot import RingTable
-from cluster.values.versions import Context, ReplicaJson, SiblingJson, join_contexts
+from cluster.values.versions import join_contexts
 from tui.status.details.counter_names import counter_names
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.followed_key import FollowedKey

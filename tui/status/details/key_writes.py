@@ -12,9 +12,9 @@ from msgspec import DecodeError
 from msgspec.json import decode
 
 from cluster.config import SECOND, TimeUs
-from cluster.facts import OperationFinished
+from cluster.facts.node import OperationFinished
 from cluster.values.members import NodeId
-from cluster.values.versions import SiblingJson
+from cluster.values.replicas import SiblingJson
 from tui.status.details.key_detail import value_text
 from tui.status.stories.message_wording import WRITE_OUTCOMES, WriteOutcome
 from tui.view.followed_key import FollowedKey, TracedWrite

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, Literal, NamedTuple
 
-from cluster.facts import WritesAudited
+from cluster.facts.observer import WritesAudited
 from cluster.values.findings import Finding, FindingCode
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.writes import WriteState

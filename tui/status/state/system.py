@@ -11,8 +11,7 @@ from typing import Final, Literal
 from cluster.analysis.incidents.model import Incident
 from cluster.config import TimeUs
 from cluster.values.members import MemberState, NodeId
-from cluster.values.observed import SystemTraits
-from cluster.values.snapshot import EngineInfo, ReportedFigure
+from cluster.values.snapshot import EngineInfo, ReportedFigure, SystemTraits
 from tui.view.model import ClusterView, NodeView
 
 FIRST_POLLS_US: Final = 5_000_000

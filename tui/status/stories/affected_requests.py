@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from cluster.facts import Fact, OperationFinished, OperationStarted
+from cluster.facts.envelope import Fact
+from cluster.facts.node import OperationFinished, OperationStarted
 from cluster.values.members import MemberState, NodeId
 from cluster.values.request_errors import error_class, operation_error
 from tui.status.state.node_states import node_states

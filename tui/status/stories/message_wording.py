@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
-from cluster.facts import OperationFinished, Outcome
+from cluster.facts.node import OperationFinished, Outcome
 from cluster.values.members import NodeId
 from tui.view.key_operation import KeyOperation, truncate_label
 

@@ -7,7 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.facts import Fact, MessagesObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import MessagesObserved
 from cluster.values.members import NodeId
 from cluster.values.process_messages import AUDIT, MessageKind, ProcessMessage
 from tui.status.state.process_ends import ProcessEnd, short_node_name

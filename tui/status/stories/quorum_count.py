@@ -13,10 +13,9 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from cluster.facts import (
+from cluster.facts.envelope import Fact, FactId
+from cluster.facts.node import (
     CopyStored,
-    Fact,
-    FactId,
     MessageReceived,
     MessageSent,
     OperationFinished,

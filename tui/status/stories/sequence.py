@@ -16,10 +16,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import ArchitectureName
-from cluster.facts import (
+from cluster.facts.envelope import Fact, FactId
+from cluster.facts.node import (
     CopyStored,
-    Fact,
-    FactId,
     HintStored,
     MemberChanged,
     MessageReceived,

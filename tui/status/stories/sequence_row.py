@@ -6,7 +6,7 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.values.members import NodeId
 
 RowShape = Literal["request", "reply", "decision", "note"]

@@ -18,9 +18,8 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from cluster.config import TimeUs
-from cluster.facts import (
-    Fact,
-    FactId,
+from cluster.facts.envelope import Fact, FactId
+from cluster.facts.node import (
     HintStored,
     MemberChanged,
     MessageReceived,

@@ -8,7 +8,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import StageName
-from cluster.facts import Fact, MessageSent, OperationStarted
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MessageSent, OperationStarted
 from cluster.values.key_names import key_label
 from tui.status.state.incident_accounts import IncidentAccount
 from tui.status.stories.sequence import operation_label_variants

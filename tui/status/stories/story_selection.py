@@ -12,7 +12,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.facts import FactId
+from cluster.facts.envelope import FactId
 from tui.names import Action
 from tui.status.stories.sequence import SequenceDiagram, sequence_diagram_of
 from tui.status.stories.story import (

@@ -6,9 +6,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.facts import (
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     CopyStored,
-    Fact,
     FaultHealed,
     FaultInjected,
     HintsDelivered,

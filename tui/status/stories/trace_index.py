@@ -10,16 +10,14 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.facts import (
-    Fact,
-    FactId,
+from cluster.facts.envelope import Fact, FactId, Payload
+from cluster.facts.node import (
     HintStored,
     MemberChanged,
     MessageReceived,
     MessageSent,
     OperationFinished,
     OperationStarted,
-    Payload,
     ProbeMissed,
     ReadRepaired,
     SiblingsKept,

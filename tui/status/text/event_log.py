@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.analysis.incidents.member_views import find_replacement_masters
-from cluster.facts import FaultHealed, FaultInjected
+from cluster.facts.node import FaultHealed, FaultInjected
 from cluster.values.faults import FAULTS, FaultKind
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.pipelines import Way

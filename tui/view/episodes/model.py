@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from cluster.analysis.incidents.model import Incident
 from cluster.values.members import NOBODY, MemberState, NodeId
-from cluster.values.versions import ArrivalKind, Context
+from cluster.values.replicas import ArrivalKind, Context
 from tui.view.followed_key import FollowedKey
 
 REPORTS_PER_KIND_MAX: Final = 64

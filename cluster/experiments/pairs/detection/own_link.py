@@ -26,7 +26,8 @@ from cluster.experiments.pairs.model import (
     Metric,
     check_bound,
 )
-from cluster.facts import Fact, ProbeMissed
+from cluster.facts.envelope import Fact
+from cluster.facts.node import ProbeMissed
 from cluster.messages import Ack, Packet
 from cluster.sim.hosts import Host
 from cluster.values.members import NodeId

@@ -29,7 +29,8 @@ from cluster.experiments.pairs.model import (
     in_seconds,
 )
 from cluster.experiments.pairs.replication.write_one import KEYS
-from cluster.facts import Fact, HintsDelivered
+from cluster.facts.envelope import Fact
+from cluster.facts.node import HintsDelivered
 from cluster.messages import PutRequest
 from cluster.values.members import NodeId
 

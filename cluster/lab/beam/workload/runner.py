@@ -12,7 +12,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import TimeUs
-from cluster.facts import Payload, WritesAudited, WritesCounted
+from cluster.facts.envelope import Payload
+from cluster.facts.observer import WritesAudited, WritesCounted
 from cluster.lab.beam.driver import Driver, Reply
 from cluster.lab.beam.workload.audit import Audit, Reading
 from cluster.lab.beam.workload.file import (

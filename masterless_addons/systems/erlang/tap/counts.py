@@ -7,7 +7,7 @@ from typing import Final, NamedTuple, get_args
 
 from msgspec.structs import replace
 
-from cluster.facts import MessagesCounted
+from cluster.facts.observer import MessagesCounted
 from cluster.values.process_messages import (
     LinkCount,
     LinkMode,

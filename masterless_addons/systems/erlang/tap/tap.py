@@ -10,7 +10,8 @@ from contextlib import suppress
 from typing import Final
 
 from cluster.config import SECOND
-from cluster.facts import MessagesObserved, Payload
+from cluster.facts.envelope import Payload
+from cluster.facts.observer import MessagesObserved
 from cluster.lab.beam.capture import Capture
 from cluster.lab.beam.cluster import BeamLab
 from cluster.runtime import clock

@@ -6,8 +6,13 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.values.members import Address, MemberState, NodeId
-from cluster.values.observed import SystemTraits
-from cluster.values.snapshot import EngineInfo, ProcessRow, RunningApplication, SupervisedProcess
+from cluster.values.snapshot import (
+    EngineInfo,
+    ProcessRow,
+    RunningApplication,
+    SupervisedProcess,
+    SystemTraits,
+)
 from masterless_addons.systems.erlang.node_details import NodeResponses, ProcessCount, detail_rows
 from tests.tui.picture import assert_golden_body
 from tests.tui.story import START

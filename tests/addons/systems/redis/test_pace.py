@@ -13,7 +13,8 @@ from time import monotonic
 
 import pytest
 
-from cluster.facts import Fact, TermBegan
+from cluster.facts.envelope import Fact
+from cluster.facts.node import TermBegan
 from tests.addons.systems.redis.large import LargeCluster
 from tests.addons.systems.redis.servers import MISSING, SERVER, Servers, polling_commands
 from tests.addons.systems.watcher import Watcher, watching

@@ -12,7 +12,7 @@ from time import monotonic, time_ns
 
 import pytest
 
-from cluster.facts import SuspicionConfirmed, SuspicionRaised
+from cluster.facts.node import SuspicionConfirmed, SuspicionRaised
 from cluster.values.members import MemberState, NodeId
 from masterless_addons.systems.serf.client import ALLOWED
 from masterless_addons.systems.serf.replies import decode_strings, parse_log_fact

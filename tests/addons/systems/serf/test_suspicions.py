@@ -4,7 +4,8 @@ never logs that the member has recovered.
 
 from __future__ import annotations
 
-from cluster.facts import Fact, MemberChanged, SuspicionRaised, SuspicionRefuted
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MemberChanged, SuspicionRaised, SuspicionRefuted
 from cluster.values.members import MemberState, NodeId
 from tui.engines.poll import LoggedFact, Poll, PolledNode, PolledState
 from tui.fold.fold import fold

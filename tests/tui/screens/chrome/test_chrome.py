@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import WatchSampled
+from cluster.facts.observer import WatchSampled
 from tests.tui.picture import assert_golden_chrome, assert_known_roles, target_at
 from tests.tui.status.scenarios import SCENARIOS
 from tests.tui.story import DEAD, QUIET, SECOND, SUSPECTED, view_at

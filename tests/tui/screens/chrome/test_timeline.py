@@ -7,7 +7,8 @@ from functools import lru_cache
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import MessageReceived, MessageSent, WatchSampled
+from cluster.facts.node import MessageReceived, MessageSent
+from cluster.facts.observer import WatchSampled
 from tests.tui.picture import (
     assert_golden_body,
     assert_golden_chrome,

@@ -11,7 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.facts import Fact, MemberChanged, MessageReceived, MessageSent, OperationFinished
+from cluster.facts.envelope import Fact
+from cluster.facts.node import MemberChanged, MessageReceived, MessageSent, OperationFinished
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles, target_at
 from tests.tui.story import (

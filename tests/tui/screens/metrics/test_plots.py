@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.messages import KINDS
 from cluster.values.snapshot import bucket_midpoint_us, duration_bucket_index
 from tests.tui.picture import assert_golden_body, assert_known_roles, target_at

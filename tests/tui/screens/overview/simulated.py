@@ -8,7 +8,9 @@ from msgspec import msgpack
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.facts import Fact, FaultInjected, ProcessObserved, decode_fact
+from cluster.facts.envelope import Fact, decode_fact
+from cluster.facts.node import FaultInjected
+from cluster.facts.observer import ProcessObserved
 from cluster.sim.interactive.commands import AdvanceTime, Setup, SimCommand, SimResponse
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START

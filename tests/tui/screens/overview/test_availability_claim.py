@@ -6,7 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS
-from cluster.facts import Fact, WorkloadCounted
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import WorkloadCounted
 from tests.tui.narrator import QUIET
 from tests.tui.story import view_at
 from tui.explain.claims import check_guarantees

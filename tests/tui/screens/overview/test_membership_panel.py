@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import WatchSampled
+from cluster.facts.observer import WatchSampled
 from tests.tui.picture import target_at
 from tests.tui.status.mastered import two_masters
 from tests.tui.story import (

@@ -8,7 +8,8 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import Fact, WindowTried
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import WindowTried
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster, figures
 from tests.tui.truth.owner_checks import BAR, panel_text
 from tui.fold.fold import fold

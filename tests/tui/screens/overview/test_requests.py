@@ -8,7 +8,8 @@ from functools import partial
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import Fact, HintStored
+from cluster.facts.envelope import Fact
+from cluster.facts.node import HintStored
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.store.ring import partition_of
 from cluster.values.findings import Finding

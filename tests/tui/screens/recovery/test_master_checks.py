@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.facts import WorkloadCounted
+from cluster.facts.observer import WorkloadCounted
 from cluster.sim.faults import TimedFault
 from tests.tui.status import mastered
 from tests.tui.truth.run import Run, setup_of

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import Fact, Payload, WritesAudited, WritesCounted
+from cluster.facts.envelope import Fact, Payload
+from cluster.facts.observer import WritesAudited, WritesCounted
 from cluster.values.members import NodeId
 from cluster.values.writes import NodeWrites
 from tests.tui.story import END, QUIET, view_at

@@ -10,7 +10,7 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.values.members import NodeId
 from tests.tui.narrator import MS, N4, START
 from tests.tui.picture import assert_golden_body, assert_known_roles, target_at

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from cluster.values.evidence import Evidence
 from cluster.values.members import MemberState, NodeId
-from cluster.values.observed import SystemTraits
-from cluster.values.snapshot import EngineInfo
+from cluster.values.snapshot import EngineInfo, SystemTraits
 from masterless_addons.systems.erlang.adapter import RECOVERY_NOTES
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.explain.claims import check_guarantees

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.facts import ProcessObserved
+from cluster.facts.observer import ProcessObserved
 from cluster.values.members import MemberState, NodeId
 from tests.tui.sources.diagnosis import all_agree, reasons
 from tests.tui.sources.judged.unheard import LOST, NAMES, PLACE, SUSPECTLESS, Watch, lone_node

@@ -4,11 +4,10 @@ consider them alive.
 
 from __future__ import annotations
 
-from cluster.facts import ProcessObserved
+from cluster.facts.observer import ProcessObserved
 from cluster.values.evidence import Evidence
 from cluster.values.members import Address, MemberState, NodeId
-from cluster.values.observed import SystemTraits
-from cluster.values.snapshot import EngineInfo
+from cluster.values.snapshot import EngineInfo, SystemTraits
 from tui.cli.text.status_report import build_status
 from tui.engines.errors import PollErrorKind
 from tui.engines.poll import Poll, PolledNode, PolledState

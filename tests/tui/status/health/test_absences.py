@@ -9,7 +9,8 @@ from msgspec.structs import replace
 
 from cluster.api.http_client import REFUSES
 from cluster.config import MS
-from cluster.facts import Fact, ProcessObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import ProcessObserved
 from cluster.inputs import SnapshotQuery
 from tests.membership.reconfigured import PRIMARY
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster

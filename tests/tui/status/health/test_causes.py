@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from cluster.api.routes_monitoring import not_ready_reason
 from cluster.config import SECOND
-from cluster.facts import Fact, SnapshotTaken
+from cluster.facts.envelope import Fact
+from cluster.facts.node import SnapshotTaken
 from cluster.inputs import LeaveCommand, SnapshotQuery
 from cluster.values.members import NodeId
 from cluster.values.snapshot import PathProblem, PathProblemKind, RecentOperations, RoomCode

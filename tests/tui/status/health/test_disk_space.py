@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.analysis.node_problems import problems_by_code
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.inputs import ProcessMeasured, SnapshotQuery
 from cluster.values.members import NodeId
 from cluster.values.snapshot import DiskUsage

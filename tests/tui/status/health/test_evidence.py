@@ -16,8 +16,8 @@ from cluster.runtime import clock
 from cluster.values.evidence import Caveat, Evidence, Location, Replica, Requirement
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
-from cluster.values.observed import RecoveryStage, RingLayout, SkippedCheck, SystemTraits
-from cluster.values.snapshot import EngineInfo
+from cluster.values.observed import RecoveryStage, RingLayout, SkippedCheck
+from cluster.values.snapshot import EngineInfo, SystemTraits
 from tui.cli.commands import inspection
 from tui.engines.errors import PollError
 from tui.engines.locations import with_ip_aliases

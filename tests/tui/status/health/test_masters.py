@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.analysis.masters import split_brain_duration_us
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.values.members import MemberState, NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.status.diagnoses import shown

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.node_problems import problems_by_code
 from cluster.config import DEMO, ArchitectureConfig, apply_architecture_quorums
-from cluster.facts import PulseReported
+from cluster.facts.node import PulseReported
 from cluster.inputs import SnapshotQuery
 from tests.tui.truth.drill.cluster import SERVED, DrillCluster, Vantage
 from tests.tui.truth.late_observer import Schedule

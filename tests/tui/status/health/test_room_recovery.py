@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import RoomStarted
+from cluster.facts.node import RoomStarted
 from tests.tui.narrator import MS, N4
 from tests.tui.rooms_story import KILLED, settled
 from tests.tui.story import fall

@@ -10,13 +10,12 @@ from typing import get_args
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import (
-    Fact,
+from cluster.facts.envelope import Fact
+from cluster.facts.node import (
     NameClaimed,
     NameFenced,
     NameLost,
     NameWon,
-    ProcessObserved,
     RoomCheckpointed,
     RoomExited,
     RoomMoveBegan,
@@ -25,6 +24,7 @@ from cluster.facts import (
     RoomStarted,
     SupervisorEscalated,
 )
+from cluster.facts.observer import ProcessObserved
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.rooms import NO_TOKEN, Token
 from tests.tui.narrator import MS, SECOND, START

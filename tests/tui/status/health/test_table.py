@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import ArchitectureName
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.values.findings import AlarmCode, Finding, NoticeCode
 from masterless import ClusterError, Simulation
 from tests.tui.status.diagnoses import diagnosis

@@ -9,7 +9,7 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.values.members import MemberState, NodeId
 from tests.tui.status.diagnoses import figures, shown
 from tests.tui.story import (

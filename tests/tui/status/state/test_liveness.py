@@ -9,8 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.values.observed import SystemTraits
-from cluster.values.snapshot import EngineInfo
+from cluster.values.snapshot import EngineInfo, SystemTraits
 from tests.tui.truth.late_checks import screen_text
 from tests.tui.truth.liveness_checks import OverloadedRun
 from tests.tui.truth.scenarios import Scenario

@@ -8,7 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, ArchitectureName
-from cluster.facts import CopyStored, Fact, OperationFinished
+from cluster.facts.envelope import Fact
+from cluster.facts.node import CopyStored, OperationFinished
 from cluster.masters.replication import MasterWrites
 from cluster.messages import GetRequest, PutRequest
 from cluster.store.writes import Writes

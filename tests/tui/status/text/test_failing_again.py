@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.config import MS, SECOND
-from cluster.facts import Fact
+from cluster.facts.envelope import Fact
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START

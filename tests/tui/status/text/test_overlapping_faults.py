@@ -9,7 +9,8 @@ import pytest
 
 from cluster.analysis.incidents.model import Incident
 from cluster.config import MS, SECOND
-from cluster.facts import Fact, HintsDelivered
+from cluster.facts.envelope import Fact
+from cluster.facts.node import HintsDelivered
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from cluster.analysis.incidents.log import IncidentLog, update_incident_log
-from cluster.facts import FaultHealed, NodeStarted, ProcessObserved
+from cluster.facts.node import FaultHealed, NodeStarted
+from cluster.facts.observer import ProcessObserved
 from cluster.values.members import Address, MemberState
 from tests.tui.story import KILLED, MS, N4, SECOND, STARTED, Teller, fall, mourn, opening
 from tui.view.model import LAB

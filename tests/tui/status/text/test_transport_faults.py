@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import Fact, FaultInjected
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FaultInjected
 from cluster.values.faults import FaultKind
 from cluster.values.members import NOBODY, NodeId
 from tui.fold.fold import describe_fact, fold

@@ -13,7 +13,8 @@ from msgspec.structs import replace
 from cluster.api.http_client import HANGS, REFUSES
 from cluster.config import DEMO, LAN, MS, SECOND
 from cluster.effects import Response
-from cluster.facts import Fact, WindowTried
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import WindowTried
 from cluster.inputs import DrainCommand
 from cluster.messages import PutRequest, WriteResponse
 from cluster.sim.disk import SYNC_US

@@ -7,7 +7,8 @@ from msgspec.structs import replace
 
 from cluster.api.http_client import HANGS
 from cluster.config import MS, SECOND
-from cluster.facts import Fact, WindowTried
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import WindowTried
 from cluster.values.snapshot import ValidRequests
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.truth.drill.cluster import DrillCluster, Vantage

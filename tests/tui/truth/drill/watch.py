@@ -10,7 +10,8 @@ from msgspec.structs import replace
 
 from cluster.config import MS, PROFILES
 from cluster.effects import Response
-from cluster.facts import Fact, ProcessObserved
+from cluster.facts.envelope import Fact
+from cluster.facts.observer import ProcessObserved
 from cluster.messages import PutRequest, WriteResponse
 from tests.tui.truth.delivery import Delivery
 from tests.tui.truth.drill.cluster import DrillCluster, Vantage

@@ -8,7 +8,8 @@ from collections.abc import Callable
 from struct import pack
 from time import monotonic
 
-from cluster.facts import MessagesCounted, MessagesObserved, Payload
+from cluster.facts.envelope import Payload
+from cluster.facts.observer import MessagesCounted, MessagesObserved
 from cluster.values.members import NodeId
 from cluster.values.process_messages import ProcessMessage
 from masterless_addons.systems.erlang.dist.terms import (
