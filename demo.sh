@@ -179,7 +179,7 @@ select_requirements() {
 
 # set_up SECTIONS: prepares the environment, unless the stamp file shows that this lock file is
 # already installed. A leftover installation marker means that an installation was interrupted, so
-# the environment is recreated. If masterless.py finds that a package is missing, it runs this
+# the environment is recreated. If the program finds that a package is missing, it runs this
 # script again with MASTERLESS_MISSING set.
 set_up() {
     stamp=$venv/masterless-$1.lock
@@ -212,8 +212,8 @@ set_up() {
         fi
     fi
     : >"$install_marker"
-    "$python" -m compileall -q "$here/cluster" "$here/tui" "$here/talk" "$here/masterless_addons" \
-        "$here/masterless.py" >/dev/null 2>&1 &
+    "$python" -m compileall -q "$here/cluster" "$here/tui" "$here/talk" "$here/masterless" \
+        >/dev/null 2>&1 &
     install "$1"
     wait
     cp "$lock" "$stamp"
@@ -272,7 +272,7 @@ require_unused_venv() {
     if [ -r /proc/self/maps ]; then
         user_pid=$(grep -lF "$venv/lib" /proc/[0-9]*/maps 2>/dev/null | sed -n '1s/[^0-9]//gp')
     else
-        user_pid=$(ps -A -o pid= -o args= | a=$venv/bin/ b=$here/masterless.py awk \
+        user_pid=$(ps -A -o pid= -o args= | a=$venv/bin/ b=$here/masterless/__main__.py awk \
             'index($0, ENVIRON["a"]) || index($0, ENVIRON["b"]) { print $1; exit }')
     fi
     [ -z "$user_pid" ] ||
@@ -380,10 +380,10 @@ else
     [ $# -gt 0 ] || set -- demo
     export MASTERLESS_PROG=./demo.sh
     # Python prints a traceback if Ctrl-C arrives during startup. -S shortens the startup, and
-    # masterless.py locates the packages itself. GNU env can also block the signal until
-    # masterless.py starts running.
+    # the program locates the packages itself. GNU env can also block the signal until
+    # the program starts running.
     if env --block-signal=INT true 2>/dev/null; then
-        exec env --block-signal=INT "$python" -S "$here/masterless.py" "$@"
+        exec env --block-signal=INT "$python" -S "$here/masterless/__main__.py" "$@"
     fi
-    exec "$python" -S "$here/masterless.py" "$@"
+    exec "$python" -S "$here/masterless/__main__.py" "$@"
 fi

@@ -53,7 +53,7 @@ quick_tests() {
 # processes.
 search_faults() {
     install_environment || return
-    local status=0 background search=(.venv/bin/python -m tests.search --first "$1")
+    local status=0 background search=(.venv/bin/python -m tests.system.search --first "$1")
     { "${search[@]}" majority --seeds "$2" && "${search[@]}" failover --seeds "$4"; } &
     background=$!
     "${search[@]}" masterless --seeds "$3" || status=1

@@ -17,12 +17,12 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.errors import ErrorText
+from cluster.util.errors import ErrorText
 from talk.deck.model import Deck, Slide
 from talk.pacing import NO_PAUSES, Pace
 from talk.picture_check import MissingPicture, capture_slide_scene, describe_missing_picture
 from talk.pictures.beam import BeamStatus
-from talk.stage.backend import TalkBackend
+from talk.stage.backends.backend import TalkBackend
 from talk.stage.beam.slides import shows_detection_times
 from talk.stage.claims import ClaimResult
 from talk.stage.director import CueProgress

@@ -19,7 +19,7 @@ from pathlib import Path
 from textwrap import indent
 from typing import Final
 
-from cluster.text_files import read_text
+from cluster.util.text_files import read_text
 from talk.check import DeckReport, SlideReport
 from talk.deck.markdown import join_lines
 from talk.deck.model import Block, Style, StyledRun

@@ -24,15 +24,21 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 from msgspec import Struct, field
 
-from cluster.atomic_files import replace_atomically
 from cluster.config import TimeUs
 from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts.envelope import Fact
-from cluster.input_limits import read_file
-from cluster.undecodable import UNDECODABLE
+from cluster.observe.recording.writer import Recorder
+from cluster.util.atomic_files import replace_atomically
+from cluster.util.input_limits import read_file
+from cluster.util.undecodable import UNDECODABLE
 from talk.deck.model import Deck
-from talk.stage.rehearsal_format import KIND, LEFT, RENEWED, experiment_results_path, slide_names
-from tui.recording.writer import Recorder
+from talk.stage.backends.rehearsal_format import (
+    KIND,
+    LEFT,
+    RENEWED,
+    experiment_results_path,
+    slide_names,
+)
 
 if TYPE_CHECKING:
     from talk.stage.performance import SlideOutcome

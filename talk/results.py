@@ -13,13 +13,13 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.experiments.pairs.model import BOUNDS
+from cluster.observe.view.format import number
 from talk.check import SlideReport
 from talk.deck.model import ALL, Act, DeckClaim, Say, Slide
 from talk.deck.vocabulary import AUDIT
 from talk.pictures.beam import BeamStatus, format_delay_seconds
 from talk.stage.claims import RELATIONS, ClaimResult, format_measurement, format_short_value
 from talk.stage.evidence import REPORTS
-from tui.view.format import number
 
 BEAM_SOURCE: Final = "real BEAM nodes"
 

@@ -15,16 +15,16 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.observe.view.text_width import text_width
+from cluster.observe.wording.layout import wrap_lines
 from talk.deck.model import Block, Deck, Diagram, Say, Slide
 from talk.deck.titles import with_heading_as_title
 from talk.pictures.bars import parse_bars, parse_figures
 from talk.pictures.outcomes import parse_outcomes
+from talk.stage.backends.rehearsal_format import slide_names
 from talk.stage.layout.chrome import LEFT
 from talk.stage.painting import slide_as_text
-from talk.stage.rehearsal_format import slide_names
 from talk.written_steps import with_all_highlights, written_steps
-from tui.cli.text.layout import wrap_lines
-from tui.view.text_width import text_width
 
 SlideResults = dict[str, list[str]]
 """The recorded results of one slide, by the kind of nodes on which they were measured."""

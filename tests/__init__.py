@@ -1,7 +1,9 @@
 """The test suite. docs/contributing/testing.md describes how to run it.
 
-**Layout.** The directories mirror the source tree, and omit the prefix `cluster/`. `tests/cli/` covers
-`tui/cli/`, and `tests/addons/` covers `masterless_addons/`.
+**Layout.** `cluster`, `tui`, `talk` and `masterless` mirror the source tree. `system` has the suites that
+cross folders, and `support` has the helpers that many tests share. `compat` tests the formats of earlier
+releases, `docs` tests and generates the manual, `policy` tests the repository and CI, and `bench` has the
+benchmarks.
 
 **Marks.** `pyproject.toml` defines the marks, which assign each test to a stage of CI.
 `tests/policy/test_stage_coverage.py` fails if a test belongs to no stage.
@@ -16,14 +18,14 @@
 **Seeds.** If a test has a parameter named `seed`, all values after the first two are marked `sweep`
 automatically. List a seed that reproduces a bug first, or give the parameter another name.
 
-**Clocks.** An asynchronous test without the mark `real` runs on the event loop in `tests/idle_clock.py`,
+**Clocks.** An asynchronous test without the mark `real` runs on the event loop in `tests/support/idle_clock.py`,
 on which load can't expire a timeout and a sleep takes no real time. In a synchronous test, call
 `run_on_idle_clock` instead of `asyncio.run`. That clock skips ahead during any child process that
 `asyncio.create_subprocess_exec` didn't start, so a test that waits for one needs the mark `real`.
 Tests on real time must poll for a condition with a generous deadline. Assertions about CPU time belong
 in `tests/bench/`.
 
-**Ports.** Tests run in parallel. Use `free_port` and `TcpServer` from `tests/loopback.py`, so that a
+**Ports.** Tests run in parallel. Use `free_port` and `TcpServer` from `tests/support/loopback.py`, so that a
 test never connects to another test's server or leaves a connection open. Give a server that restarts a
 `free_address` instead of port 0, because the kernel can reassign that port while the server is down.
 

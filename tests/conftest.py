@@ -28,22 +28,28 @@ TEST_NUMBERS = count()
 SEEDS_QUICK = 2
 """Number of values of a `seed` parameter that run by default. Later values are marked `sweep`."""
 SHARED_SCENARIOS = (
-    ("tests/tui/status/", "tests/tui/screens/chrome/test_chrome.py"),
-    ("tests/addons/systems/redis/",),
-    ("tests/addons/systems/etcd/",),
+    (
+        *(
+            f"tests/cluster/observe/{name}"
+            for name in ("details", "health", "state", "stories", "wording", "test_")
+        ),
+        "tests/tui/screens/chrome/test_chrome.py",
+    ),
+    ("tests/masterless/adapters/redis/",),
+    ("tests/masterless/adapters/etcd/",),
 )
 """Groups of test files that reuse the same cached test data. Each group runs in one process."""
 LARGE_SERVERS = (
-    "tests/addons/systems/cassandra/test_real.py",
-    "tests/addons/systems/couchdb/test_real.py",
-    "tests/addons/systems/erlang/rabbitmq/test_real.py",
+    "tests/masterless/adapters/cassandra/test_real.py",
+    "tests/masterless/adapters/couchdb/test_real.py",
+    "tests/masterless/adapters/erlang/rabbitmq/test_real.py",
 )
 """Files whose servers need much CPU time. They run in one process, so only one runs at a time."""
 SLOW_GROUPS = (
     LARGE_SERVERS,
-    ("tests/cli/test_installed.py",),
+    ("tests/masterless/cli/test_installed.py",),
     ("tests/policy/test_stage_coverage.py",),
-    ("tests/addons/site/test_browser.py",),
+    ("tests/masterless/site/test_browser.py",),
     ("tests/talk/stage/test_measures.py",),
 )
 """Groups of files of slow tests that run in one process each, because they share the CPU, a wheel, a

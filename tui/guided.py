@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from cluster.config import ArchitectureName
+from cluster.observe.stories.story import CausalTrace
+from cluster.observe.view.key_operation import KeyOperation
 from cluster.values.members import NodeId
-from tui.status.stories.story import CausalTrace
-from tui.view.key_operation import KeyOperation
 
 
 class Omissions(NamedTuple):

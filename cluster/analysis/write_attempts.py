@@ -10,7 +10,7 @@ from cluster.analysis.history import ClientOperation, OperationOutcome
 from cluster.config import SECOND
 from cluster.facts.observer import WritesAudited, WritesCounted
 from cluster.values.members import NodeId
-from cluster.values.writes import NodeWrites, WriteSpan, WriteState
+from cluster.values.observer.writes import NodeWrites, WriteSpan, WriteState
 
 SPAN_GAP_US: Final = SECOND
 """Writes that a node acknowledged within this time of each other are reported as one span. So

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
 from cluster.client import operations
 from cluster.client.arguments import check_client_options, check_seconds
-from cluster.client.async_transport import CONNECTIONS_MAX, AsyncLineStream, AsyncTransport
 from cluster.client.failover import (
     FIRST_PAUSE_S,
     RETRY_FOR_S,
@@ -20,8 +19,9 @@ from cluster.client.failover import (
     SendAttempt,
     parse_addresses,
 )
-from cluster.client.heartbeat import HEARTBEAT_LINE, deadline_after
-from cluster.client.hostnames import private_hostnames
+from cluster.client.network.async_transport import CONNECTIONS_MAX, AsyncLineStream, AsyncTransport
+from cluster.client.network.heartbeat import HEARTBEAT_LINE, deadline_after
+from cluster.client.network.hostnames import private_hostnames
 from cluster.client.operations import (
     SUCCESS,
     Durability,

@@ -13,7 +13,7 @@ node received the request. It can also repeat a `PUT` or a `DELETE` on a second 
 describes only that repeat.
 
 All attempts of an idempotent change carry the same random identifier, so the cluster applies the
-change once, even if an abandoned attempt arrives much later (see `cluster.values.receipts`).
+change once, even if an abandoned attempt arrives much later (see `cluster.protocol.records.receipts`).
 
 This module does no I/O. An operation is a generator that yields attempts and pauses, and the client
 sends back the result of each.

@@ -1,6 +1,6 @@
 """Decides which nodes a list of keys has to read, and whether their records prove that it is exact.
 
-A list claims that every other key is absent, so it needs the evidence of a 404 (`cluster.store.reads`).
+A list claims that every other key is absent, so it needs the evidence of a 404 (`cluster.protocol.store.reads`).
 An acknowledged write stays on W disks, which can belong to fallback nodes and former owners. A list
 therefore reads every member, and needs fewer than W unread members and N-W+1 complete replicas of
 each partition.

@@ -6,7 +6,7 @@ import re
 from typing import Any, Final, Literal, NamedTuple
 
 from cluster.client.failure_table import describe_failure
-from cluster.values.request_failures import RequestFailure
+from cluster.values.observer.request_failures import RequestFailure
 
 GOSSIP_PORT: Final = "gossip port"
 """The error code for a request that was sent to a node's gossip address instead of its HTTP address."""

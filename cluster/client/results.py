@@ -9,8 +9,8 @@ from typing import Any, Final, Literal, NamedTuple
 
 from cluster.client.errors import ConflictError
 from cluster.client.protocol import HttpReply
-from cluster.input_limits import parse_json
-from cluster.values.request_failures import RequestFailure
+from cluster.util.input_limits import parse_json
+from cluster.values.observer.request_failures import RequestFailure
 
 CONTEXT_HEADER: Final = "X-Masterless-Context"
 PROOF_HEADER: Final = "X-Masterless-Proof"

@@ -16,8 +16,9 @@ from cluster.client.failover import (
     SendAttempt,
     parse_addresses,
 )
-from cluster.client.heartbeat import HEARTBEAT_LINE, deadline_after
-from cluster.client.hostnames import private_hostnames
+from cluster.client.network.heartbeat import HEARTBEAT_LINE, deadline_after
+from cluster.client.network.hostnames import private_hostnames
+from cluster.client.network.transport import LineStream, Transport
 from cluster.client.operations import (
     SUCCESS,
     Durability,
@@ -29,7 +30,6 @@ from cluster.client.operations import (
 )
 from cluster.client.protocol import HttpReply, Request, TransportError
 from cluster.client.results import KeyList, Message, ReadResult, RoomResult, WriteResult
-from cluster.client.transport import LineStream, Transport
 
 if TYPE_CHECKING:
     from ssl import SSLContext

@@ -143,7 +143,7 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     link_faults: dict[FaultKind, int] = {}
     """Time at which an injected loss or delay began, if it affects the traffic to every peer."""
     repeated_restarts: tuple[RepeatedRestarts, ...] = ()
-    """The peers that keep restarting (`cluster.membership.restarts`)."""
+    """The peers that keep restarting (`cluster.protocol.membership.restarts`)."""
     is_joining: bool = False
     """Whether the node was started to join a cluster, and hasn't found another member yet."""
     returned_empty: bool = False
@@ -193,7 +193,7 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     incarnation: int
     rates: OperationRates
     sent: dict[str, int]
-    """Number of messages sent, by kind. `cluster.messages.KINDS` lists the kinds."""
+    """Number of messages sent, by kind. `cluster.protocol.messages.KINDS` lists the kinds."""
     received: dict[str, int]
     dropped: dict[str, int]
     """Number of messages dropped, by reason."""
@@ -358,7 +358,7 @@ class MessageDropped(Struct, frozen=True, array_like=True, tag="msg.drop"):
     """Name of the peer, or its address if the name is unknown."""
     detail: str
     code: str = ""
-    """A stable code that refines `reason`, such as a `cluster.wire.SealErrorCode`. It may be empty."""
+    """A stable code that refines `reason`, such as a `cluster.protocol.wire.SealErrorCode`. It may be empty."""
 
     @property
     def is_secret_mismatch(self) -> bool:
@@ -585,7 +585,7 @@ RefusalCode = Literal[
     "too many subscribers", "too many topics", "undone", "unknown", "unknown behaviour", "unreachable",
     "value too long", "no worker", "wrong options",
 ]  # fmt: skip
-"""Stable values of `cluster.messages.Refusal.error`. That field is a `str`, so that later releases
+"""Stable values of `cluster.protocol.messages.Refusal.error`. That field is a `str`, so that later releases
 can add codes.
 """
 ClientOperationKind = Literal["put", "get", "delete", "update"]

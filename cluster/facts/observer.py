@@ -7,11 +7,11 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
-from cluster.values.certificates import ObservedCertificate
-from cluster.values.evidence import Evidence
-from cluster.values.findings import Finding
 from cluster.values.members import Address, NodeId
-from cluster.values.observed import (
+from cluster.values.observer.certificates import ObservedCertificate
+from cluster.values.observer.evidence import Evidence
+from cluster.values.observer.findings import Finding
+from cluster.values.observer.observed import (
     LinkTraffic,
     NamedProcess,
     NodeRecovery,
@@ -19,10 +19,15 @@ from cluster.values.observed import (
     ObservedRing,
     SkippedCheck,
 )
-from cluster.values.process_messages import LinkCount, MessageCount, MessageUpdate, ProcessMessage
+from cluster.values.observer.process_messages import (
+    LinkCount,
+    MessageCount,
+    MessageUpdate,
+    ProcessMessage,
+)
+from cluster.values.observer.request_failures import RequestFailure
+from cluster.values.observer.writes import FaultAudit, NodeWrites, WriteSpan
 from cluster.values.replicas import ReplicaJson
-from cluster.values.request_failures import RequestFailure
-from cluster.values.writes import FaultAudit, NodeWrites, WriteSpan
 
 
 class ProcessObserved(Struct, frozen=True, array_like=True, tag="proc.state"):

@@ -14,10 +14,10 @@ from cluster.config import (
     ArchitectureName,
     RingConfig,
 )
-from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
 from cluster.lab.lab_facts import LabError
 from cluster.runtime.storage.datadir import KEEP_ADVICE, classify_os_error
-from cluster.undecodable import UNDECODABLE
+from cluster.util.input_limits import METADATA_FILE_BYTES_MAX, read_file
+from cluster.util.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
 
 CLUSTER_FILE: Final = "architecture.json"

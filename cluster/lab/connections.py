@@ -8,11 +8,11 @@ from typing import Final, Literal, Protocol
 
 from msgspec import Struct
 
-from cluster.api.client import PeerClient
 from cluster.lab.processes import NodeAddresses
-from cluster.messages import PutRequest, ReadResponse, WriteResponse
+from cluster.protocol.messages import PutRequest, ReadResponse, WriteResponse
+from cluster.protocol.records.receipts import ID_BYTES, WriteId
+from cluster.runtime.http_api.client import PeerClient
 from cluster.values.members import Address, NodeId
-from cluster.values.receipts import ID_BYTES, WriteId
 from cluster.values.replicas import Context
 
 PutResult = Literal["acknowledged", "refused", "maybe"]

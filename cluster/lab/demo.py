@@ -28,7 +28,6 @@ import msgspec
 from msgspec import Struct
 
 from cluster.config import ArchitectureName, ProfileName
-from cluster.errors import ExitStatus
 from cluster.facts.envelope import Fact
 from cluster.facts.node import FaultInjected
 from cluster.facts.observer import ProcessObserved, RoomCounted
@@ -45,6 +44,7 @@ from cluster.lab.readiness import POLL_INTERVAL_S, has_joined, has_rejoined
 from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
 from cluster.runtime.process import without_ignored_sighup
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
+from cluster.util.errors import ExitStatus
 from cluster.values.fault_actions import FaultAction, FaultRequest, Toggle, resolve_toggle
 from cluster.values.members import Address, NodeId
 from cluster.values.rooms import Durability

@@ -11,10 +11,10 @@ from pathlib import Path
 from time import monotonic_ns
 from typing import Final
 
-from cluster.atomic_files import replace_atomically
-from cluster.input_limits import METADATA_FILE_BYTES_MAX, parse_json, read_file
 from cluster.lab.lab_facts import LabError
 from cluster.runtime.exhaustion import TEMPORARY_SPACE_ADVICE
+from cluster.util.atomic_files import replace_atomically
+from cluster.util.input_limits import METADATA_FILE_BYTES_MAX, parse_json, read_file
 
 PREFIX: Final = "masterless-"
 ADDRESSES_FILE: Final = "windows"

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import gc
 
-from cluster.errors import ExitStatus
+from cluster.util.errors import ExitStatus
 
 if __name__ == "__main__":
     gc.disable()  # Imports create little garbage, so collecting it wastes time.
@@ -246,13 +246,13 @@ def _preload_node_modules() -> None:
     import argparse  # noqa: F401
     import ctypes  # noqa: F401
 
-    import cluster.api.server
-    import cluster.node
-    import cluster.option_parser
+    import cluster.node.node
     import cluster.runtime.driver
+    import cluster.runtime.http_api.server
     import cluster.runtime.network.names
     import cluster.runtime.node_log
-    import cluster.runtime.option_checks  # noqa: F401
+    import cluster.runtime.option_checks
+    import cluster.util.option_parser  # noqa: F401
 
     try:
         import uvloop  # noqa: F401

@@ -10,9 +10,9 @@ from collections.abc import Callable
 from typing import Final
 
 from cluster.config import TimeUs
-from cluster.errors import ClassifiedError
 from cluster.facts.envelope import Fact, Payload
 from cluster.runtime import clock
+from cluster.util.errors import ClassifiedError
 from cluster.values.members import NodeId
 
 LAB: Final = NodeId("lab")

@@ -21,11 +21,11 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from cluster.api.http_client import LocalApiClient
 from cluster.facts.node import FaultHealed, FaultInjected
 from cluster.lab.lab_facts import LabError, LabFactEmitter, OutcomeMessage
 from cluster.lab.processes import LabNode, LabNodes, await_node_response
 from cluster.lab.undo import UndoStack, UndoStep
+from cluster.runtime.http_api.http_client import LocalApiClient
 from cluster.values.faults import DELAY_MS_MAX, LOST_PERCENT_MAX, FaultKind, describe_link
 from cluster.values.members import NOBODY, Address, NodeId, natural_sort_key
 

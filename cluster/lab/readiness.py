@@ -7,8 +7,6 @@ from collections.abc import Awaitable, Callable, Iterable
 from time import monotonic_ns
 from typing import Final
 
-from cluster.api.http_client import HttpApiError, LocalApiClient
-from cluster.api.routes_monitoring import not_ready_reason
 from cluster.config import (
     ArchitectureConfig,
     RingConfig,
@@ -18,8 +16,10 @@ from cluster.lab.processes import (
     LabNodes,
 )
 from cluster.lab.progress import TransferProgress
-from cluster.store.ring import build_architecture_ring
-from cluster.undecodable import UNDECODABLE
+from cluster.protocol.store.ring import build_architecture_ring
+from cluster.runtime.http_api.http_client import HttpApiError, LocalApiClient
+from cluster.runtime.http_api.routes_monitoring import not_ready_reason
+from cluster.util.undecodable import UNDECODABLE
 from cluster.values.members import Address, MemberState, NodeId
 
 

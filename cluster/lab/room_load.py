@@ -17,11 +17,11 @@ from msgspec.structs import replace
 from cluster.lab.connections import NodeConnections
 from cluster.lab.lab_facts import LabError
 from cluster.lab.processes import NodeAddresses
-from cluster.messages import RoomRequest, RoomResponse
-from cluster.rooms import quiz as short
+from cluster.node.rooms import quiz as short
+from cluster.protocol.messages import RoomRequest, RoomResponse
+from cluster.protocol.records.receipts import ID_BYTES, WriteId
+from cluster.runtime.demo_workload import demo_room_names
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
-from cluster.values.demo_workload import demo_room_names
-from cluster.values.receipts import ID_BYTES, WriteId
 from cluster.values.rooms import Durability
 
 ROOM_TIMEOUT_S: Final = 1.5

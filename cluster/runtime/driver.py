@@ -19,7 +19,9 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from cluster.analysis.totals import NodeTotals
 from cluster.config import SECOND, Config, TimeUs
-from cluster.effects import (
+from cluster.facts.envelope import Fact
+from cluster.facts.node import DropReason, MessageDropped, PulseReported
+from cluster.protocol.effects import (
     CancelTimer,
     DeliverToListeners,
     Effect,
@@ -32,9 +34,7 @@ from cluster.effects import (
     Send,
     SetTimer,
 )
-from cluster.facts.envelope import Fact
-from cluster.facts.node import DropReason, MessageDropped, PulseReported
-from cluster.inputs import (
+from cluster.protocol.inputs import (
     AcceptLossCommand,
     Booted,
     CorruptionFound,
@@ -59,7 +59,7 @@ from cluster.inputs import (
     TimerKey,
     TransferCommand,
 )
-from cluster.messages import (
+from cluster.protocol.messages import (
     PROTOCOL,
     DeleteRequest,
     Hello,
@@ -95,7 +95,7 @@ from cluster.values.members import Address, EpochAndSeq, NodeId
 from cluster.values.request_errors import NOT_STORED
 
 if TYPE_CHECKING:
-    from cluster.encryption import Keyring
+    from cluster.runtime.encryption import Keyring
 
 
 PULSE: Final[TimerKey] = ("pulse",)
@@ -129,7 +129,7 @@ def _response_on_shutdown(request: Request) -> Response:
 
 
 class StateMachine(Protocol):
-    """The state machine interface that the driver runs. `cluster.node.Node` implements it."""
+    """The state machine interface that the driver runs. `cluster.node.node.Node` implements it."""
 
     def handle(self, event: Input, now: int) -> list[Effect]: ...
 

@@ -10,7 +10,7 @@ import errno
 import os
 from typing import Final
 
-from cluster.errors import ClassifiedError
+from cluster.util.errors import ClassifiedError
 
 ADVICE: Final = {
     "too-many-files": "Raise the limit on open files (`ulimit -n`, and the hard limit `ulimit -Hn`).",

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.effects import Halt, HaltKind
-from cluster.errors import ExitStatus
+from cluster.protocol.effects import Halt, HaltKind
 from cluster.runtime.options import InvalidOptionsError
 from cluster.runtime.storage.datadir import StoreError, StoreErrorKind
+from cluster.util.errors import ExitStatus
 
 EXIT_STOPPED: Final = 0
 EXIT_TEMPORARY: Final = 1

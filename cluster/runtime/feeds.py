@@ -18,7 +18,7 @@ from cluster.analysis.incidents.member_views import OBSERVED_KINDS, ElectionPayl
 from cluster.config import SECOND, SpreadConfig
 from cluster.facts.envelope import Fact, decode_fact
 from cluster.facts.node import FactsLost, MasterChosen, WritesDiscarded
-from cluster.messages import BroadcastItem
+from cluster.protocol.messages import BroadcastItem
 from cluster.values.members import EpochAndSeq, NodeId
 from cluster.values.snapshot import DroppedMessageCount
 

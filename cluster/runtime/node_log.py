@@ -30,14 +30,14 @@ from cluster.facts.node import (
     StallNoticed,
     SuspicionRefuted,
 )
-from cluster.output_files import LOG_FILE, check_replaceable
 from cluster.runtime.logger import LOG
 from cluster.runtime.private_files import open_private, tighten_file, tighten_open_file
 from cluster.runtime.standard_error import STANDARD_ERROR, names_standard_error
+from cluster.util.output_files import LOG_FILE, check_replaceable
 from cluster.values.members import MemberState
 
 if TYPE_CHECKING:
-    from cluster.node import Node
+    from cluster.node.node import Node
     from cluster.runtime.driver import Driver
 STANDARD_OUTPUT: Final = 1
 FILE_BYTES_MAX: Final = 10_000_000

@@ -6,13 +6,13 @@ import re
 from typing import TYPE_CHECKING, Final, cast, get_args
 
 from cluster.config import ArchitectureConfig, ArchitectureName
+from cluster.runtime.demo_workload import limit_demo_history
 from cluster.runtime.options import (
     PARTITIONS_MAX,
     REPLICAS_MAX,
     InvalidOptionsError,
     NodeOptions,
 )
-from cluster.values.demo_workload import limit_demo_history
 
 if TYPE_CHECKING:
     from cluster.config import Config

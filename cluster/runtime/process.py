@@ -13,7 +13,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 from msgspec import Struct, field
 
-from cluster.errors import ExitStatus
+from cluster.util.errors import ExitStatus
 from cluster.values.members import Address, NodeId
 
 GC_THRESHOLDS: Final = (20_000, 20, 100)

@@ -12,9 +12,7 @@ from heapq import heapify, heappop, heappush
 from typing import Final
 
 from cluster.config import TimeUs
-from cluster.inputs import (
-    TimerKey,
-)
+from cluster.protocol.inputs import TimerKey
 from cluster.runtime import clock
 
 STALE_SLACK: Final = 256

@@ -17,15 +17,15 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.config import MS, SECOND, DurationUs
-from cluster.effects import Response
-from cluster.inputs import Request
-from cluster.messages import ReadResponse, Refusal, WriteResponse
-from cluster.node import Node
+from cluster.node.node import Node
+from cluster.protocol.effects import Response
+from cluster.protocol.inputs import Request
+from cluster.protocol.messages import ReadResponse, Refusal, WriteResponse
+from cluster.protocol.records.versions import EMPTY, Versions, contains_or_supersedes, fingerprint
+from cluster.protocol.store.reads import NOT_KNOWN
+from cluster.protocol.store.ring import build_architecture_ring, partition_of
 from cluster.sim.simulator import World
-from cluster.store.reads import NOT_KNOWN
-from cluster.store.ring import build_architecture_ring, partition_of
 from cluster.values.members import NodeId
-from cluster.values.versions import EMPTY, Versions, contains_or_supersedes, fingerprint
 
 POLL_INTERVAL_US: Final = 20 * MS
 """Simulated time between checks of a condition. Some checks visit every partition of every node."""

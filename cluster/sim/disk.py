@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from functools import lru_cache
 from typing import Final
 
-from cluster.effects import (
+from cluster.protocol.effects import (
     DiskWrite,
     DropAll,
     DropHint,
@@ -25,10 +25,10 @@ from cluster.effects import (
     PutMeta,
     PutRecord,
 )
-from cluster.store.merkle import ROW_BYTES
-from cluster.values import versions
+from cluster.protocol.records import versions
+from cluster.protocol.records.versions import Record, merkle_leaf_range
+from cluster.protocol.store.merkle import ROW_BYTES
 from cluster.values.members import NodeId
-from cluster.values.versions import Record, merkle_leaf_range
 
 SYNC_US: Final = (200, 2_000)
 """Minimum and maximum duration of a commit, typical of a disk with a battery-backed cache."""
@@ -85,7 +85,7 @@ class DiskTables:
 
 
 class Disk:
-    """The disk of one simulated machine. It implements `cluster.effects.Records`."""
+    """The disk of one simulated machine. It implements `cluster.protocol.effects.Records`."""
 
     def __init__(self) -> None:
         self.epoch = 0
@@ -224,7 +224,7 @@ class Disk:
                 if isinstance(write, PutRecord | DropRecord):
                     self._corrupt.discard((write.partition, write.key))
 
-    # --- reading (`cluster.effects.Records`) -----------------------------------------------------
+    # --- reading (`cluster.protocol.effects.Records`) -----------------------------------------------------
 
     def load(self, partition: int, key: bytes) -> Record | None:
         """Return the record of a key, or None if it is missing or corrupt."""

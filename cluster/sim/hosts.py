@@ -5,16 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.config import Config
-from cluster.effects import (
-    Halt,
-    Send,
-)
-from cluster.inputs import (
-    Input,
-    RequestId,
-    TimerKey,
-)
-from cluster.node import Node
+from cluster.node.node import Node
+from cluster.protocol.effects import Halt, Send
+from cluster.protocol.inputs import Input, RequestId, TimerKey
 from cluster.sim.disk import Disk
 from cluster.values.members import Address, NodeId
 

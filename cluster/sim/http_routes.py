@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.api import routes_keys, routes_kv, routes_rooms
-from cluster.api.http import (
+from cluster.client.protocol import HttpReply, Request
+from cluster.runtime.http_api import routes_keys, routes_kv, routes_rooms
+from cluster.runtime.http_api.http import (
     COMMON_HEADERS,
     ApiContext,
     HttpError,
@@ -16,7 +17,6 @@ from cluster.api.http import (
     HttpResponse,
     ServedNode,
 )
-from cluster.client.protocol import HttpReply, Request
 
 ROUTES: Final = tuple(
     route

@@ -15,7 +15,7 @@ from typing import Final, Protocol
 from msgspec import Struct
 
 from cluster.config import SECOND, TimeUs
-from cluster.inputs import LinkClosed, PacketReceived
+from cluster.protocol.inputs import LinkClosed, PacketReceived
 from cluster.sim.hosts import Host
 from cluster.values.members import Address, NodeId
 

@@ -20,11 +20,12 @@ from random import Random
 from typing import Final
 
 from cluster.config import MS, SECOND
-from cluster.effects import DropRecord, Persist, Response
 from cluster.facts.envelope import Fact
 from cluster.facts.node import SnapshotTaken
-from cluster.inputs import SnapshotQuery
-from cluster.messages import GetRequest, Packet, PutRequest, WriteResponse
+from cluster.protocol.effects import DropRecord, Persist, Response
+from cluster.protocol.inputs import SnapshotQuery
+from cluster.protocol.messages import GetRequest, Packet, PutRequest, WriteResponse
+from cluster.protocol.store.ring import partition_of
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.disk import Disk
 from cluster.sim.faults import TimedFault, node_names
@@ -32,7 +33,6 @@ from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import InvariantBrokenError
 from cluster.sim.options import SimOptions
 from cluster.sim.simulator import World
-from cluster.store.ring import partition_of
 from cluster.values.faults import LastingFault
 
 FIRST_OUTAGE_US: Final = (2 * SECOND, 3 * SECOND)

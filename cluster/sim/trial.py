@@ -23,9 +23,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.effects import Response
 from cluster.facts.envelope import Fact
-from cluster.messages import GetRequest, ReadResponse
+from cluster.protocol.effects import Response
+from cluster.protocol.messages import GetRequest, ReadResponse
+from cluster.protocol.records.versions import EMPTY, Versions
 from cluster.sim.clients.keys import KeyClients, KeyOperationLog, MixedWorkloadClients
 from cluster.sim.clients.public import PublicClient
 from cluster.sim.cluster import SimulatedCluster
@@ -51,7 +52,6 @@ from cluster.sim.simulator import World
 from cluster.sim.workers import WorkerPool, WorkerProcess
 from cluster.values.members import NodeId
 from cluster.values.rooms import room_key
-from cluster.values.versions import EMPTY, Versions
 
 FORMED_WITHIN_US = 20 * SECOND
 """Deadline for the initial nodes to form a cluster, before any fault is injected."""

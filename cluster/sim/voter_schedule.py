@@ -4,7 +4,7 @@ Random faults almost never line up the few steps that lose an acknowledged write
 one scenario, whose nodes and times are drawn, and adds random kills, pauses, partitions and restores to it.
 
 Only one node, the victim, ever loses its disk, which keeps the schedule within the premise of the safety argument
-in `cluster.masters.majority`. The scenarios assume that n1 wins the first election. If it doesn't, they are still
+in `cluster.node.masters.majority`. The scenarios assume that n1 wins the first election. If it doesn't, they are still
 valid schedules.
 
 The cluster has 3 or 5 nodes and no rooms, and its clients also compete with conditional writes. The history must be

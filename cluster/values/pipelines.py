@@ -3,7 +3,7 @@
 The model follows Elixir's GenStage (hexdocs.pm/gen_stage). A producer emits items, a consumer
 requests them, and a relay (GenStage's producer-consumer) does both. No stage sends more items than
 were requested. For comparison, a pipeline can instead use unbounded queues or shed load when a
-queue is full. `cluster.streams` runs the stages.
+queue is full. `cluster.node.streams` runs the stages.
 """
 
 from __future__ import annotations

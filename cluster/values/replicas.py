@@ -16,7 +16,7 @@ allows for the merge of 64 replicas that have each reached `DataConfig.context_e
 
 
 TypeName = Literal["counter", "set", "map", "register", "lww"]
-"""Name of a CRDT type in `cluster.values.crdt`."""
+"""Name of a CRDT type in `cluster.protocol.records.crdt`."""
 Kind = Literal["value", "deleted", TypeName, "room"]
 
 

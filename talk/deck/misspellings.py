@@ -10,10 +10,10 @@ from collections.abc import Iterator
 from difflib import get_close_matches
 from typing import Final
 
+from cluster.observe.view.format import counted
 from talk.deck.grammar.tokens import quote_for_error
 from talk.deck.model import Deck, Slide
 from talk.deck.notes import note_paragraphs, split_speech_and_key_presses, step_count
-from tui.view.format import counted
 
 _BRACKETED: Final = re.compile(r"\[ *(\w+)\b(?:[^][]*\](?!\()|(?![^][]*\]))")
 """Pattern for brackets that aren't a link, or that aren't closed. The group is their first word."""

@@ -19,7 +19,7 @@ from typing import Final
 from markdown_it.tree import SyntaxTreeNode
 from msgspec.structs import replace
 
-from cluster.text_files import read_text
+from cluster.util.text_files import read_text
 from talk.deck.code_attributes import apply_attributes
 from talk.deck.comments import (
     DECK_SETTINGS,
@@ -61,7 +61,7 @@ from talk.deck.model import (
 )
 from talk.deck.slide_draft import DeckParseState, SlideDraft
 from talk.deck.vocabulary import LIVES, ActionSyntax, DiagramKind
-from tui.keys import PROGRAM
+from tui.keymap import PROGRAM
 
 FILE_KEYS: Final = ("path", "language", "cut", "start_line", "end_line")
 CHARS_MAX: Final = 250_000

@@ -16,8 +16,12 @@ from typing import ClassVar, Final
 from msgspec.structs import replace
 from textual.binding import Binding, BindingType
 
+from cluster.observe.recording.timeline import has_state_to_draw
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.names import Action
+from cluster.sim.stepping.steps import MESSAGE_VERBS, parse_step
 from cluster.values.members import NodeId
-from cluster.values.steps import MESSAGE_VERBS, parse_step
 from talk.deck.model import Act
 from talk.learn.backends import LessonBackend, RealTimeSimLessonBackend
 from talk.learn.card import ANSWER_TARGET
@@ -41,7 +45,9 @@ from talk.learn.screen import (
 from talk.learn.session import FactForwarder, LessonSession
 from talk.learn.state import LessonState
 from talk.pictures.animations import AnimationPlayer
-from tui.commands import PutKey, parse_quorums
+from tui.actions.commands import PutKey, parse_quorums
+from tui.actions.data import suggested_key, suggested_write
+from tui.actions.model import LessonCommand, Offer
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.dashboard import SMALLEST
@@ -51,16 +57,10 @@ from tui.dashboard.options import DashboardOptions
 from tui.dashboard.selection import Selection
 from tui.draw.frame import Frame
 from tui.draw.themes import AppearanceOptions
-from tui.names import Action
-from tui.offers.data import suggested_key, suggested_write
-from tui.offers.model import LessonCommand, Offer
-from tui.recording.timeline import has_state_to_draw
 from tui.scene import Scene
 from tui.screens.chrome.prompt import paint_prompt_overlay
 from tui.screens.overview import screen as home
 from tui.screens.sheets.start import paint_startup_screen
-from tui.view.key_operation import KeyOperation
-from tui.view.model import ClusterView
 
 IDLE_S: Final = 0.05
 SOLVED_PAUSE_S: Final = 1.5

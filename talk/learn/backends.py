@@ -12,25 +12,25 @@ from typing import Final, Protocol
 from msgspec.structs import replace
 
 from cluster.config import MS, ProfileName
+from cluster.observe.sources.simulated_keys import to_request, with_result
+from cluster.observe.view.key_operation import KeyOperation, Quorums, describe_operation
+from cluster.observe.view.stepping import Steppable
 from cluster.sim.interactive.commands import UserAction
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.stepping.gate import ActionSummary
+from cluster.sim.stepping.steps import StepCommand, StepState
 from cluster.values.members import NodeId
-from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act
 from talk.learn.lesson import KEY_VERBS
-from talk.stage.backend import (
+from talk.stage.backends.backend import (
     NO_CLUSTER,
     ActionResult,
     ManualBackend,
     ProgressSink,
     TalkBackend,
 )
-from talk.stage.simulated import CATCH_UP_MAX_US, SimulatedBackend
-from tui.commands import parse_quorums
-from tui.sources.simulated_keys import to_request, with_result
-from tui.view.key_operation import KeyOperation, Quorums, describe_operation
-from tui.view.stepping import Steppable
+from talk.stage.backends.simulated import CATCH_UP_MAX_US, SimulatedBackend
+from tui.actions.commands import parse_quorums
 
 _POLL_S: Final = 0.02
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import Final, NamedTuple
 
+from cluster.observe.view.text_width import text_width
 from cluster.values.members import NodeId
 from talk.learn.card_text import (
     Paragraph,
@@ -16,11 +17,10 @@ from talk.learn.card_text import (
     outcome_paragraphs,
 )
 from talk.learn.state import LessonState, StepOutcome
+from tui.actions.model import OFFER_TARGET
 from tui.draw.frame import Button, Frame, StyledText, intern_style, style_by_id
 from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
-from tui.offers.model import OFFER_TARGET
-from tui.screens.panels.wrapping import wrap, wrap_words
-from tui.view.text_width import text_width
+from tui.draw.wrapping import wrap, wrap_words
 
 PageCount = int
 ANSWER_TARGET: Final = "answer:"

@@ -9,6 +9,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.observe.view.format import joined
+from cluster.observe.view.key_operation import KeyOperation, describe_operation
 from cluster.values.members import NodeId
 from talk.deck.markdown import join_lines
 from talk.deck.model import Block, StyledRun, line_text
@@ -18,9 +20,7 @@ from talk.learn.state import LessonState, StepOutcome
 from talk.pictures.code import highlight_syntax
 from talk.stage.claims import ClaimResult, format_short_value
 from tui.draw.frame import StyledText
-from tui.keys import PROGRAM
-from tui.view.format import joined
-from tui.view.key_operation import KeyOperation, describe_operation
+from tui.keymap import PROGRAM
 
 _ROLES: Final = {"strong": "title", "em": "title", "code": "accent", "link": "accent"}
 OPERATIONS_MAX: Final = 3

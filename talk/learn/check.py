@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from cluster.observe.view.key_operation import describe_operation
 from talk.learn.backends import LessonBackend
 from talk.learn.lesson import Lesson
 from talk.learn.session import TICK_US, LessonSession
 from talk.learn.state import LessonState
 from talk.stage.claims import format_claim
-from tui.view.key_operation import describe_operation
 
 
 async def run_lesson(

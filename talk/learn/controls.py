@@ -6,10 +6,10 @@ from collections.abc import Collection
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.sim.stepping.steps import ANY, StepCommand, parse_step
 from cluster.values.fault_actions import FaultAction
-from cluster.values.steps import ANY, StepCommand, parse_step
 from talk.deck.model import Act
-from tui.view.key_operation import KeyOperation
 
 _NODE_KEYS: Final = {"kill": "k", "start": "s", "pause": "p", "resume": "p", "isolate": "i"}
 _REPAIRS: Final = ("start", "resume", "heal")

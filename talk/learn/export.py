@@ -24,8 +24,8 @@ from talk.learn.card_text import outcome_paragraphs
 from talk.learn.lesson import Lesson, LessonStep, manual_page_name
 from talk.learn.recorder import FRAME_US, SIZES, RecordedLesson, SvgRowStore
 from talk.learn.state import StepOutcome
-from tui.cli.manual_pages import page_files
 from tui.draw.svg import CELL_H, CELL_W, FONT
+from tui.help.manual_pages import page_files
 
 TITLE: Final = "The road to a masterless system"
 INTRODUCTION: Final = (

@@ -11,15 +11,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from cluster.config import RingConfig
-from cluster.store.ring import build_ring, key_hash, partition_of, rendezvous_score_percent
+from cluster.observe.state.data.coverage import most_common_ring
+from cluster.observe.state.data.placement_rule import Ranking, partition_ranking
+from cluster.protocol.store.ring import build_ring, key_hash, partition_of, rendezvous_score_percent
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
 from tui.scene import Scene, node_colour_index
 from tui.screens.panels.score_bars import paint_score_bars
-from tui.status.state.coverage import most_common_ring
-from tui.status.state.placement_rule import Ranking, partition_ranking
 
 WIDE_PANELS: Final = ("modulo", "scores", "ranking", "moves")
 """The panels that replace the cluster picture. `ranking` is `scores` with the winners marked."""

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.values.steps import MESSAGE_KINDS, STEP_SYNTAX
+from cluster.sim.stepping.steps import MESSAGE_KINDS, STEP_SYNTAX
 from talk.deck.markdown import join_lines
 from talk.deck.model import (
     Act,
@@ -32,7 +32,7 @@ from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.titles import with_heading_as_title
 from talk.deck.vocabulary import BEAM, LIVES, MASTER, STEP_VERBS, VERBS, ActionSyntax, DiagramKind
 from talk.stage.key_measures import LESSON_MEASURES
-from tui.commands import InvalidCommandError, parse_quorums
+from tui.actions.commands import InvalidCommandError, parse_quorums
 
 BUNDLED: Final = Path(__file__).resolve().parents[1] / "lessons"
 KEY_VERBS: Final = {

@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.observe.view.names import TAB_DIGITS, Action
+from cluster.observe.view.text_width import text_width
 from talk.learn.card import paint_popup_border, paste_popup
 from talk.learn.lesson import Lesson
 from talk.learn.progress import CompletedLessons
 from talk.learn.screen import FooterKey, dim_frame, paint_lesson_footer
-from tui.commands import PressKey
+from tui.actions.commands import PressKey
+from tui.actions.model import LessonCommand, Offer
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_badge
-from tui.keys import PROGRAM
-from tui.names import TAB_DIGITS, Action
-from tui.offers.model import LessonCommand, Offer
+from tui.draw.wrapping import wrap
+from tui.keymap import PROGRAM
 from tui.scene import Scene
-from tui.screens.panels.wrapping import wrap
 from tui.screens.sheets.sheet import centered_box
-from tui.view.text_width import text_width
 
 INTRODUCTION: Final = (
     "In each lesson you predict what will happen, break a cluster, and see if you were right."

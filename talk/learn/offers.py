@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from cluster.values.steps import STEP_SYNTAX
+from cluster.sim.stepping.steps import STEP_SYNTAX
 from talk.deck.model import Act, line_text
 from talk.learn.card_text import next_key_prompt
 from talk.learn.lesson import LessonStep
 from talk.learn.state import LessonState
-from tui.commands import PressKey
-from tui.offers.model import LessonCommand, Offer
+from tui.actions.commands import PressKey
+from tui.actions.model import LessonCommand, Offer
 
 ALL_LESSONS: Final = Offer(
     "lessons", "All lessons", "lesson", PressKey("tutorial"), "t", shortcut="tutorial"

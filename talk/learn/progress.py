@@ -9,7 +9,7 @@ from typing import Final
 
 from platformdirs import user_state_path
 
-from cluster.text_files import NotUtf8Error, read_text
+from cluster.util.text_files import NotUtf8Error, read_text
 from tui.dashboard.saving import overwrite_text_file
 
 _BYTES_MAX: Final = 65_536

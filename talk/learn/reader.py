@@ -13,16 +13,16 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.lab.lab_facts import LabError
+from cluster.observe.view.key_inspection import KeyCopy
+from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.model import ClusterView
 from cluster.sim.stepping.gate import ActionSummary
+from cluster.sim.stepping.steps import StepCommand, StepState
 from cluster.values.fault_actions import FaultRequest, requested_fault
 from cluster.values.members import NodeId
-from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act
 from talk.learn.controls import matches_fault, matches_operation, matches_step_command
 from talk.learn.session import LessonSession
-from tui.view.key_inspection import KeyCopy
-from tui.view.key_operation import KeyOperation, describe_operation
-from tui.view.model import ClusterView
 
 BUSY: Final = "the lesson is still working. Try again when it has finished"
 CHOOSE_FIRST: Final = "you haven't predicted the result. Choose an answer first"

@@ -5,6 +5,9 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from cluster.config import MS, SECOND
+from cluster.observe.stories.story_selection import EMPTY_SELECTION, update_saved_traces
+from cluster.observe.view.names import TAB_DIGITS
+from cluster.observe.view.stepping import StepModeView
 from talk.deck.model import Diagram
 from talk.learn.backends import LessonBackend
 from talk.learn.check import run_lesson
@@ -25,10 +28,7 @@ from tui.draw.frame import Button, Frame, style_by_id
 from tui.draw.panel import Box
 from tui.draw.svg import svg_element, text_runs
 from tui.draw.themes import Theme
-from tui.names import TAB_DIGITS
 from tui.scene import Scene
-from tui.status.stories.story_selection import EMPTY_SELECTION, update_saved_traces
-from tui.view.stepping import StepModeView
 
 FRAME_US: Final = 500 * MS
 READING_US: Final = 3 * SECOND

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.experiments.overlay.traces import BroadcastTrace
+from cluster.observe.view.names import Action
 from talk.deck.model import Diagram
 from talk.learn.card import PageCount, full_card_height, paint_card
 from talk.learn.hashing_panels import (
@@ -27,11 +28,11 @@ from talk.learn.state import LessonState
 from talk.pictures.lesson_focus import Focus, focus_of, focus_scene, lesson_verdict
 from talk.pictures.overlay import BROADCAST_PLAYBACK_US, PAUSE_US
 from talk.pictures.slide import DiagramData, render_diagram
+from tui.actions.model import OFFER_TARGET, Offer
 from tui.draw.frame import Button, CellStyle, Frame, intern_style
 from tui.draw.panel import Box, fit, paint_panel
+from tui.draw.wrapping import fit_sentence, wrap
 from tui.explain.ring_state import highlighted_location
-from tui.names import Action
-from tui.offers.model import OFFER_TARGET, Offer
 from tui.scene import Scene
 from tui.screens.chrome.footer import format_key_label
 from tui.screens.chrome.layout import body_box
@@ -42,7 +43,6 @@ from tui.screens.chrome.verdict_bar import paint_health_summary
 from tui.screens.events.screen import paint_events_panel
 from tui.screens.overview.columns import width_for_all_nodes
 from tui.screens.panels.matrix_tiles import paint_matrix_panel
-from tui.screens.panels.wrapping import fit_sentence, wrap
 from tui.screens.recovery.panel import paint_recovery_panel
 from tui.screens.ring.band_panel import paint_band_panel
 from tui.screens.ring.key_lookup import paint_lookup_panel

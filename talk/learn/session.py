@@ -11,6 +11,8 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND, TimeUs
 from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts.envelope import Fact
+from cluster.observe.state.nodes.agreement import live_observers
+from cluster.observe.view.key_operation import KeyOperation, Quorums
 from cluster.values.members import NodeId
 from talk.deck.model import Act, Wait
 from talk.learn.backends import LessonBackend
@@ -20,8 +22,6 @@ from talk.stage.claims import ClaimResult, describe_predicate, is_met
 from talk.stage.evidence import KeyActivity
 from talk.stage.performance import RunningTalk, SlideOutcome
 from tui.explain.stale_reads import annotate_stale_read
-from tui.status.state.agreement import live_observers
-from tui.view.key_operation import KeyOperation, Quorums
 
 TICK_US: Final = 100 * MS
 UNKNOWN_US: Final = 5 * SECOND

@@ -13,9 +13,9 @@ from typing import Literal
 
 from msgspec import Struct
 
+from cluster.observe.view.key_operation import KeyOperation
 from talk.learn.lesson import Lesson, LessonStep
 from talk.stage.claims import ClaimResult
-from tui.view.key_operation import KeyOperation
 
 IsNewStep = bool
 Phase = Literal["preparing", "ready", "running", "failed"]

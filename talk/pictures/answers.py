@@ -8,13 +8,13 @@ from typing import Final, NamedTuple
 from cluster.analysis.availability import OUTAGE_BOUND_US
 from cluster.config import SECOND
 from cluster.facts.observer import WorkloadCounted
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.view.format import counted
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
 from tui.screens.large.tiles import paint_centred, paint_legend
-from tui.status.state.incident_accounts import incident_accounts
-from tui.view.format import counted
 
 NO_WORKLOAD: Final = "no player has answered yet"
 

@@ -11,7 +11,8 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from cluster.config import RingConfig
-from cluster.store.ring import build_ring
+from cluster.observe.view.glyphs import SETS
+from cluster.protocol.store.ring import build_ring
 from cluster.values.members import NodeId
 from talk.pictures.bars import PICTURE_MIN
 from talk.pictures.schematics import final_design
@@ -23,7 +24,6 @@ from tui.draw.frame import Frame
 from tui.draw.node_box import NodeBox
 from tui.draw.panel import Box
 from tui.draw.ring_band import Arc, ReplicaMark, RingSegment
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.large.tiles import (
     MASTER_FILL,

@@ -6,17 +6,17 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.observe.details.key_copies import NodeCopy
+from cluster.observe.health.table import rule_for
+from cluster.observe.health.verdict import brief_verdict
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.stories.story import CausalTrace
+from cluster.observe.stories.story_selection import EMPTY_SELECTION
+from cluster.observe.view.format import StatusLine
 from cluster.values.key_names import is_about_key
 from talk.deck.model import Diagram
 from tui.explain.followed import retained_traces
 from tui.scene import Scene
-from tui.status.details.key_copies import NodeCopy
-from tui.status.health.table import rule_for
-from tui.status.health.verdict import brief_verdict
-from tui.status.state.masters import architecture_of
-from tui.status.stories.story import CausalTrace
-from tui.status.stories.story_selection import EMPTY_SELECTION
-from tui.view.format import StatusLine
 
 _PANELS_OF_VIEWS: Final = {
     "ring": "lookup",

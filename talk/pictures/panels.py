@@ -6,6 +6,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.details.incident_stages import incident_stages
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.stories.story_playback import earlier_period_label
+from cluster.observe.stories.story_text import trace_title
+from cluster.observe.view.glyphs import SETS
 from talk.pictures.answers import paint_workload_totals
 from talk.pictures.nodes import has_master
 from talk.pictures.views.clients import paint_client_lanes
@@ -18,7 +23,6 @@ from tui.explain.followed import (
 )
 from tui.explain.ring_state import highlighted_key_location
 from tui.explain.stages import displayed_incident
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.large.tiles import paint_centred
 from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lifelines, paint_diagram
@@ -32,10 +36,6 @@ from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.panels.matrix_tiles import paint_matrix_panel
 from tui.screens.recovery.chart import paint_chart
 from tui.screens.recovery.panel import paint_incident_panel
-from tui.status.details.incident_stages import incident_stages
-from tui.status.state.masters import architecture_of
-from tui.status.stories.story_playback import earlier_period_label
-from tui.status.stories.story_text import trace_title
 
 STAGES_ROWS: Final = 5
 """Height of the panel with the strip of recovery stages, in rows."""

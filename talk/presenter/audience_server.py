@@ -13,8 +13,8 @@ import os
 import socket
 from typing import Final
 
-from cluster.errors import ExitStatus
-from cluster.undecodable import UNDECODABLE
+from cluster.util.errors import ExitStatus
+from cluster.util.undecodable import UNDECODABLE
 from talk.pictures.svg import UPDATE_BYTES_MAX, SvgCanvas, update_decoder
 from tui.web.options import PERMISSION_READ, SiteOptions
 from tui.web.site import Site, ViewerConnection, run_site

@@ -16,12 +16,12 @@ import msgspec
 from msgspec import Meta, Struct
 from platformdirs import user_state_path
 
-from cluster.input_limits import read_file
 from cluster.runtime import clock
-from cluster.undecodable import UNDECODABLE
+from cluster.util.input_limits import read_file
+from cluster.util.undecodable import UNDECODABLE
 from talk.deck.model import Deck, is_in_main_sequence
 from talk.stage.app import ResumePoint, StageApp
-from talk.stage.rehearsal_format import slide_names
+from talk.stage.backends.rehearsal_format import slide_names
 from tui.dashboard.saving import overwrite_text_file
 
 AGE_MAX_S: Final = 3600

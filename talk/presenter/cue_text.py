@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from itertools import takewhile
 from typing import Final
 
+from cluster.observe.view.format import duration, number
 from talk.deck.model import (
     Act,
     ClusterSpec,
@@ -22,7 +23,6 @@ from talk.deck.model import (
 from talk.presenter.follower import StepTiming, TalkTimingTracker
 from talk.presenter.model import CueStepLine, LineState
 from talk.stage.director import CueProgress, DeckRunner
-from tui.view.format import duration, number
 
 _StateAndDetail = tuple[LineState, str]
 CUES_MAX: Final = 60

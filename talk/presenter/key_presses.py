@@ -6,10 +6,10 @@ import re
 from collections.abc import Container
 from typing import Final
 
+from cluster.observe.view.text_width import text_width
 from talk.deck.notes import split_speech_and_key_presses
 from tui.draw.frame import StyledText
-from tui.screens.panels.wrapping import wrap_words
-from tui.view.text_width import text_width
+from tui.draw.wrapping import wrap_words
 
 KEY_ROLE: Final = "key press"
 """The role of a key press in the lines that `wrap_note` returns."""

@@ -22,7 +22,7 @@ from typing import Final
 import msgspec
 from aiohttp import WSCloseCode, WSMsgType, web
 
-from cluster.undecodable import UNDECODABLE
+from cluster.util.undecodable import UNDECODABLE
 from talk.pictures.svg import TalkDisplay
 from talk.presenter.follower import TalkTimingTracker
 from talk.presenter.model import (

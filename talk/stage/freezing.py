@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 
 from cluster.facts.envelope import Fact
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.model import ClusterView
 from talk.deck.model import Act, Freeze, Predicate, Wait
 from talk.stage.director import CueProgress, DeckRunner
-from tui.fold.fold import fold
-from tui.view.model import ClusterView
 
 ViewAndTime = tuple[ClusterView, int]
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
-from cluster.values.steps import ANY, Fate, StepMessage
+from cluster.observe.state.data.placement import write_and_read_quorums
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.sim.stepping.steps import ANY, Fate, StepMessage
 from talk.stage.evidence import UNKNOWN, ClusterStats, MeasuredValue
 from talk.stage.measures import MEASURES, Measure, MeasureArgs
-from tui.status.state.placement import write_and_read_quorums
-from tui.view.key_operation import KeyOperation
 
 
 def _operations_of_kind(evidence: ClusterStats, kind: str) -> list[KeyOperation]:

@@ -7,16 +7,16 @@ from collections.abc import Callable
 from typing import Final
 
 from cluster.config import SECOND, HeldTimer, TimeUs
+from cluster.observe.recording.playback import Notice
+from cluster.observe.state.holds import held_timers
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.state.nodes.removal import will_be_removed
+from cluster.observe.view.model import ClusterView
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import MemberState, NodeId
-from talk.stage.backend import HoldingBackend
+from talk.stage.backends.backend import HoldingBackend
 from talk.stage.performance import RunningTalk
-from tui.dashboard.path.moves import USUAL_TIMERS
-from tui.recording.playback import Notice
-from tui.status.state.holds import held_timers
-from tui.status.state.masters import architecture_of
-from tui.status.state.removal import will_be_removed
-from tui.view.model import ClusterView
+from tui.dashboard.demo.moves import USUAL_TIMERS
 
 RENEW_EVERY_US: Final = SECOND
 HOLDING: Final = "The removal of dead nodes is on hold until you enter :release."

@@ -14,7 +14,7 @@ from typing import Final
 from cluster.config import MS, SECOND
 from talk.deck.model import Act, Slide, Wait, diagrams_of, slide_actions
 from talk.deck.vocabulary import BEAM
-from talk.stage.backend import SkippingBackend, TalkBackend
+from talk.stage.backends.backend import SkippingBackend, TalkBackend
 from talk.stage.beam.slides import BeamSlideController
 from talk.stage.director import DeckRunner
 

@@ -17,12 +17,12 @@ from msgspec.structs import replace
 from cluster.analysis.history import RunHistory
 from cluster.analysis.linearizability.check import check_key_linearizable
 from cluster.analysis.measures import compute_run_metrics
-from tests.analysis.random_histories import many, sequential
+from cluster.observe.fold.fold import fold
+from cluster.observe.sources.poll_facts import PollDiffer
+from cluster.observe.view.model import ClusterView
 from tests.bench.figures import figure
-from tests.tui.sources.judged.churn import looks
-from tui.fold.fold import fold
-from tui.sources.poll_facts import PollDiffer
-from tui.view.model import ClusterView
+from tests.cluster.analysis.random_histories import many, sequential
+from tests.cluster.observe.sources.judged.churn import looks
 
 ROUNDS = 5
 LINEAR_RATIO_MAX = 2.5

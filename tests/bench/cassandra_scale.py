@@ -19,9 +19,9 @@ import tempfile
 from pathlib import Path
 from statistics import median
 
-from tests.addons.systems.cassandra.large import LargeCluster
 from tests.bench.figures import figure
 from tests.bench.polling import COMMAND, run
+from tests.masterless.adapters.cassandra.large import LargeCluster
 
 RATIO_MAX = 2.0
 JUDGED_NODES_MIN = 120

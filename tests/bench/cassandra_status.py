@@ -17,12 +17,12 @@ import tempfile
 import time
 from pathlib import Path
 
-from tests.addons.systems.cassandra.cql import start_cluster
-from tests.addons.systems.cassandra.drill import Drill
-from tests.addons.systems.cassandra.servers import MISSING, MISSING_REASON, Servers
 from tests.bench.figures import figure
+from tests.masterless.adapters.cassandra.cql import start_cluster
+from tests.masterless.adapters.cassandra.drill import Drill
+from tests.masterless.adapters.cassandra.servers import MISSING, MISSING_REASON, Servers
 
-COMMAND = str(Path(__file__).parents[2] / "masterless.py")
+COMMAND = str(Path(__file__).parents[2] / "masterless/__main__.py")
 RATIO_MAX = 1 / 3
 
 

@@ -4,7 +4,7 @@
 
 Each time is the interval between the lab's fact for a fault and the nodes' facts for the resulting
 membership change. The benchmark signals only processes that it started. A write outage counts only
-if the disk didn't stall during the trial (see `tests.real.disk`), and `n` is the number of such
+if the disk didn't stall during the trial (see `tests.system.real.disk`), and `n` is the number of such
 trials.
 """
 
@@ -19,7 +19,7 @@ from cluster.facts.node import FaultHealed, FaultInjected, MemberChanged, Suspic
 from cluster.facts.observer import ProcessObserved
 from cluster.values.members import MemberState, NodeId
 from tests.bench.figures import figure
-from tests.real.stage import Stage, now, stage
+from tests.system.real.stage import Stage, now, stage
 
 US = 1e6
 

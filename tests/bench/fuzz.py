@@ -29,10 +29,9 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.config import DEMO, MS, SECOND
-from cluster.encryption import Keyring, SocketAddress
 from cluster.facts.node import DropReason
-from cluster.inputs import PacketReceived, PacketRejected
-from cluster.messages import (
+from cluster.protocol.inputs import PacketReceived, PacketRejected
+from cluster.protocol.messages import (
     ClientCall,
     Compound,
     DeleteRequest,
@@ -41,6 +40,9 @@ from cluster.messages import (
     PutRequest,
     UpdateRequest,
 )
+from cluster.protocol.records.crdt import CounterAdd, SetAdd
+from cluster.protocol.wire import DATAGRAM_MARK, SealError, encode
+from cluster.runtime.encryption import Keyring, SocketAddress
 from cluster.runtime.network.datagrams import UdpTransport
 from cluster.runtime.network.faults import TransportFaults
 from cluster.runtime.network.sent_bytes import COMPOUNDED
@@ -48,9 +50,7 @@ from cluster.sim.clients.keys import KeyOperationLog
 from cluster.sim.invariants.base import InvariantContext
 from cluster.sim.invariants.nodes import QueueLimitInvariant
 from cluster.sim.simulator import START, World
-from cluster.values.crdt import CounterAdd, SetAdd
 from cluster.values.members import Address, NodeId
-from cluster.wire import DATAGRAM_MARK, SealError, encode
 from tests.bench.node_cost import PAGE_BYTES
 from tests.bench.soak import NoDiskLost
 

@@ -11,10 +11,10 @@ import asyncio
 import sys
 
 from cluster.config import SECOND
+from masterless.cli.output import print_result
 from talk.check import SlideReport
 from talk.report import failure_lines, slide_summary_line, summary_line
 from tests.talk.paced_talk import check_with_pauses
-from tui.cli.output import print_result
 
 INTERRUPTION_S = 120
 

@@ -21,15 +21,15 @@ from time import monotonic
 
 from msgspec import Struct
 
-from cluster.api.http_client import HttpApiClient
 from cluster.config import LAN
-from cluster.effects import PutRecord
 from cluster.facts.node import NodeStarted, TreeRebuilt
 from cluster.lab.processes import ANY_PORT, NodeLaunchOptions, start_node
+from cluster.protocol.effects import PutRecord
+from cluster.protocol.records.versions import Record, Sibling, Versions
+from cluster.protocol.store.ring import partition_of
+from cluster.runtime.http_api.http_client import HttpApiClient
 from cluster.runtime.storage.store import Store
-from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
-from cluster.values.versions import Record, Sibling, Versions
 from tests.bench.figures import figure
 
 NAME = NodeId("n1")

@@ -21,8 +21,8 @@ from random import Random
 from secrets import token_hex
 from typing import Final, cast
 
-from cluster.api.http_client import HttpApiClient, HttpApiError
-from cluster.encryption import Keyring
+from cluster.runtime.encryption import Keyring
+from cluster.runtime.http_api.http_client import HttpApiClient, HttpApiError
 from cluster.sim.faults import TimedFault
 from cluster.values.members import Address
 from tests.bench.supervised_cluster import SupervisedCluster

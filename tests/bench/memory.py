@@ -32,14 +32,14 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MessageReceived, MessageSent
+from cluster.observe.recording.reader import Recording
+from cluster.observe.view.names import TAB_DIGITS
 from cluster.runtime import clock
 from tests.bench.dashboard import ROOT, drain, spawn
 from tests.bench.figures import figure
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.feed import FactSink, FactSource
 from tui.dashboard.heap import configure_gc
-from tui.names import TAB_DIGITS
-from tui.recording.reader import Recording
 
 SECOND: Final = 1_000_000
 FULL_AFTER_MINUTES: Final = 15
@@ -166,7 +166,7 @@ def _watch(terminal: int, until: float) -> None:
 @contextmanager
 def running_demo() -> Generator[tuple[int, int]]:
     """Run the demo on a pseudo-terminal, and yield its process id and the terminal."""
-    pid, terminal = spawn([str(ROOT / "masterless.py"), "demo", "--partitions", "64"])
+    pid, terminal = spawn([str(ROOT / "masterless/__main__.py"), "demo", "--partitions", "64"])
     try:
         yield pid, terminal
         os.write(terminal, b"q")

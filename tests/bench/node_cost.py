@@ -20,12 +20,12 @@ from asyncio.subprocess import PIPE
 from pathlib import Path
 from time import monotonic
 
-from cluster.api.http_client import HttpApiClient
 from cluster.config import ProfileName
 from cluster.facts.node import PulseReported
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.processes import ANY_PORT, NodeLaunchOptions, start_node
+from cluster.runtime.http_api.http_client import HttpApiClient
 from cluster.runtime.process import kill_child
 from cluster.values.members import Address, NodeId
 from tests.bench.figures import figure

@@ -25,17 +25,17 @@ import masterless
 from cluster.config import ARCHIVED_RECEIPTS_MAX, RECEIPTS_MAX, ROOM_CALLS_MAX, SECOND, RingConfig
 from cluster.facts.envelope import Fact
 from cluster.lab.demo import QUIZ_KEYS_MAX, Demo, DemoOptions
+from cluster.observe.sources.live import LiveSource
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.wording.incident_summary import outage_and_recovery_us
 from cluster.runtime import clock
+from cluster.runtime.demo_workload import demo_room_names
 from cluster.runtime.tasks import cancel_and_wait
-from cluster.values.demo_workload import demo_room_names
 from cluster.values.members import NodeId
 from cluster.values.rooms import room_topic
+from masterless.cli.commands.plain import _ViewFeed
 from tests.bench.figures import figure
 from tests.bench.memory import resident_mb
-from tui.cli.commands.plain import _ViewFeed
-from tui.sources.live import LiveSource
-from tui.status.state.incident_accounts import incident_accounts
-from tui.status.text.incident_summary import outage_and_recovery_us
 
 RATIO_BUDGET = 1.5
 MEMORY_BUDGET_MB = 600

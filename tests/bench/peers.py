@@ -27,7 +27,7 @@ import aiohttp
 
 from cluster.runtime.process import kill_child
 from tests.bench.figures import figure
-from tests.loopback import free_ports
+from tests.support.loopback import free_ports
 
 AGENTS = 5
 NODES = 3

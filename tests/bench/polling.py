@@ -28,12 +28,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.addons.systems.redis.large import LargeCluster
-from tests.addons.systems.redis.servers import CLI, MISSING, Servers, polling_commands
 from tests.bench.dashboard import ROOT, drain, environment, processor_s, spawn
 from tests.bench.figures import figure
+from tests.masterless.adapters.redis.large import LargeCluster
+from tests.masterless.adapters.redis.servers import CLI, MISSING, Servers, polling_commands
 
-COMMAND = str(ROOT / "masterless.py")
+COMMAND = str(ROOT / "masterless/__main__.py")
 STATUS_RATIO_MAX = 1.5
 COMMANDS_PER_S_MAX = 1.5
 DASHBOARD_RATIO_MAX = 2.0

@@ -14,8 +14,8 @@ import sys
 from tests.bench.figures import figure
 from tests.bench.node_cost import cpu_s
 from tests.bench.rooms import settled
-from tests.real.rooms.players import Players
-from tests.real.stage import stage
+from tests.system.real.rooms.players import Players
+from tests.system.real.stage import stage
 
 
 async def cpu_s_to_open(rooms: int) -> float:

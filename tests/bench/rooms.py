@@ -17,8 +17,8 @@ from statistics import median, quantiles
 from cluster.lab.cluster import Lab
 from cluster.values.members import NodeId
 from tests.bench.figures import figure
-from tests.real.rooms.players import Players, Room
-from tests.real.stage import Stage, stage
+from tests.system.real.rooms.players import Players, Room
+from tests.system.real.stage import Stage, stage
 
 
 async def settled(on: Stage) -> None:

@@ -23,14 +23,14 @@ from time import process_time
 import msgspec
 
 from cluster.config import DEMO, LAN, SECOND
-from cluster.messages import GetRequest, PutRequest
-from cluster.node import SavedState
+from cluster.node.node import SavedState
+from cluster.protocol.messages import GetRequest, PutRequest
 from cluster.sim.options import options_from_seed
 from cluster.sim.simulator import EPOCH_US, START, World
 from cluster.sim.workers import reduce_gc_frequency
 from cluster.values.members import Claim, MemberState
 from tests.bench.figures import figure
-from tests.sim.trials import run_trial
+from tests.cluster.sim.trials import run_trial
 
 MESSAGES_PER_S = 40_000
 CLIENT_PERIOD_US = 5_000

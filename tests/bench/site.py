@@ -27,18 +27,12 @@ from tempfile import TemporaryDirectory
 from time import monotonic
 from typing import Any
 
-from masterless_addons.site.output import write_site
-from masterless_addons.site.vendor import fetch_package, read_pinned_packages
-from tests.addons.site.hosting import (
-    LIVE,
-    click,
-    run_command,
-    serve,
-    wait_for,
-)
-from tests.addons.site.phone import enabled_button
+from masterless.site.output import write_site
+from masterless.site.vendor import fetch_package, read_pinned_packages
 from tests.bench.figures import figure
-from tests.chromium import Browser, Page, chromium
+from tests.masterless.site.hosting import LIVE, click, run_command, serve, wait_for
+from tests.masterless.site.phone import enabled_button
+from tests.support.chromium import Browser, Page, chromium
 
 ANIMATIONS_S = 10
 """Seconds after which the dots on the arrows of a picture have stopped."""
@@ -57,7 +51,7 @@ BARE = {
 }
 LONG_TURNS = """pyodide.runPython(`
 from tui.dashboard import pacing
-from tui.sources import simulated
+from cluster.observe.sources import simulated
 assert pacing.FOLD_US and simulated.WITHIN_US
 pacing.FOLD_US = simulated.WITHIN_US = 3_000_000`)"""
 

@@ -39,13 +39,14 @@ from msgspec.structs import replace
 
 from cluster.analysis.history import RunHistory
 from cluster.analysis.measures import compute_run_metrics
-from cluster.api.client import KeyRequest, PeerClient
 from cluster.config import DEMO, SECOND
-from cluster.effects import Response
-from cluster.encryption import Keyring
 from cluster.experiments.compare.real import SLACK_S, RealNodesAdapter
 from cluster.experiments.compare.schedules import CLIENT_TIMEOUT_US
-from cluster.messages import GetRequest, ReadResponse, WriteResponse
+from cluster.protocol.effects import Response
+from cluster.protocol.messages import GetRequest, ReadResponse, WriteResponse
+from cluster.protocol.records.versions import Versions
+from cluster.runtime.encryption import Keyring
+from cluster.runtime.http_api.client import KeyRequest, PeerClient
 from cluster.sim.clients.keys import KeyOperation, MixedWorkloadClients, live_values
 from cluster.sim.faults import TimedFault
 from cluster.sim.invariants.base import InvariantBrokenError, InvariantContext
@@ -56,10 +57,9 @@ from cluster.sim.options import options_from_seed
 from cluster.sim.schedules import STEP_US
 from cluster.sim.simulator import RandomStreams, World
 from cluster.values.members import Address, NodeId
-from cluster.values.versions import Versions
 from tests.bench.loopback_cluster import LoopbackCluster
 from tests.bench.supervised_cluster import SupervisedCluster
-from tests.real.hosts import HostedCluster, Hosts, run, until_whole
+from tests.system.real.hosts import HostedCluster, Hosts, run, until_whole
 
 HostFault = Literal["kill", "pause", "skew", "full disk"]
 HOST_GAP_S: Final = 25.0
@@ -159,7 +159,7 @@ class FaultyCluster(HostedCluster, SupervisedCluster):
         return self._data_path / str(host) / "ballast"
 
     def program(self, host: int) -> tuple[str, ...]:
-        return (sys.executable, "-m", "tests.real.wrong_clock", str(self._date(host)))
+        return (sys.executable, "-m", "tests.system.real.wrong_clock", str(self._date(host)))
 
     def boot(self, name: str) -> None:
         host = self.names.index(name)

@@ -40,7 +40,7 @@ from cluster.values.fault_actions import FaultAction
 from tests.bench.dashboard import FPS, SETTLING, tick_ms
 from tests.bench.figures import figure
 from tests.bench.screens.cluster_facts import WARM_UP_US
-from tests.sim.trials import run_trial
+from tests.cluster.sim.trials import run_trial
 
 SIMULATED_NODES = 50
 SHOWN_NODES = 40

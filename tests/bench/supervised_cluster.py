@@ -8,10 +8,10 @@ from abc import ABC, abstractmethod
 from pathlib import Path
 from typing import Final
 
-from cluster.api.http_client import HttpApiError
+from cluster.runtime.http_api.http_client import HttpApiError
 from cluster.sim.faults import TimedFault, node_names
 from cluster.values.members import Address
-from tests.real.hosts import Clients
+from tests.system.real.hosts import Clients
 
 LOG_LINES: Final = 25
 """Number of log lines to report for a node that exited unexpectedly. It is enough for a traceback.

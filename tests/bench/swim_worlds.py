@@ -1,7 +1,7 @@
 """Simulations that measure gossip propagation, failure detection and false positives.
 
 Each experiment runs the real node code in `cluster.sim.simulator` and returns numbers.
-`swim_figures` compares them with published figures, and `tests/sim/test_swim_figures.py` checks
+`swim_figures` compares them with published figures, and `tests/cluster/sim/test_swim_figures.py` checks
 their trends. All members know each other from the start, so that joins aren't measured. The ring is
 unused.
 """
@@ -21,12 +21,12 @@ from msgspec.structs import replace
 from cluster.config import LAN, MS, SECOND, Config, MembershipConfig, ObserveConfig
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MemberChanged, PulseReported, SuspicionRaised
-from cluster.inputs import PacketReceived
-from cluster.messages import PROTOCOL, Gossip, Packet
-from cluster.node import Node
+from cluster.node.node import Node
+from cluster.protocol.inputs import PacketReceived
+from cluster.protocol.messages import PROTOCOL, Gossip, Packet
 from cluster.sim.simulator import START, World
 from cluster.values.members import Address, Claim, MemberState, NodeId
-from tests.sim.host_faults import block_messages, unblock_messages
+from tests.cluster.sim.host_faults import block_messages, unblock_messages
 
 AWAKE_AGAIN_US: Final = 1_000_000 * SECOND
 """A value of `stall_us` that is never reached. It disables pause detection, which the protocols in

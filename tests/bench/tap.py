@@ -27,8 +27,8 @@ from statistics import median
 
 from cluster.lab.beam.options import SHORT_TICK_S
 from cluster.runtime.process import run
-from tests.addons.systems.erlang.tap.nodes import TrafficNodes
 from tests.bench.figures import figure
+from tests.masterless.adapters.erlang.tap.nodes import TrafficNodes
 
 RATE_RATIO_MIN = 0.8
 GROWTH_MB_MAX = 50

@@ -18,17 +18,17 @@ from typing import get_args
 import msgspec
 
 from cluster.config import SECOND, ArchitectureName
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.stepping import StepModeView
 from cluster.sim.interactive.commands import Setup, SimResponse
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
-from cluster.values.steps import StepCommand
+from cluster.sim.stepping.steps import StepCommand
 from tests.bench.figures import figure
-from tests.sim.stepping.support import play
-from tui.fold.fold import fold
+from tests.cluster.sim.stepping.support import play
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
-from tui.view.model import ClusterView
-from tui.view.stepping import StepModeView
 
 BUDGET_S = 0.5
 STEPS = "put n2 cat new; deliver; fire n2; get n3 cat; kill n1; fire client; get n2 cat; deliver"

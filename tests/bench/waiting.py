@@ -25,7 +25,7 @@ from statistics import median
 from time import monotonic
 from typing import NamedTuple
 
-from talk.cli import BUNDLED_DECK
+from masterless.cli.commands.talk import BUNDLED_DECK
 from talk.deck.model import diagrams_of
 from talk.deck.parser import open_deck
 from talk.stage.performance import has_python_cluster
@@ -77,7 +77,7 @@ def measure(name: str, words: Sequence[str], rounds: int, seconds: float) -> lis
     """Print the cost of a waiting command, and return its ratio to the baseline in each round."""
     with tempfile.TemporaryDirectory(prefix="masterless-bench-") as state:
         os.environ["XDG_STATE_HOME"] = state  # Otherwise, the talk would offer to resume.
-        command = ("-S", str(ROOT / "masterless.py"), *words)
+        command = ("-S", str(ROOT / "masterless/__main__.py"), *words)
         with running(command) as program, running(BASELINE) as baseline:
             core_shares((program, baseline), SETTLING_S)
             samples = [core_shares((program, baseline), seconds) for _ in range(rounds)]

@@ -122,11 +122,11 @@ def run_python(*args: object, env: dict[str, str] | None = None, status: int = 0
 
 
 def masterless(*args: object, env: dict[str, str] | None = None, status: int = 0) -> str:
-    return run_python(ROOT / "masterless.py", *args, env=env, status=status)
+    return run_python(ROOT / "masterless/__main__.py", *args, env=env, status=status)
 
 
 def masterless_succeeds(*args: object) -> bool:
-    return _run(ROOT / "masterless.py", *args).returncode == 0
+    return _run(ROOT / "masterless/__main__.py", *args).returncode == 0
 
 
 def extract_all(files: tarfile.TarFile, directory: Path) -> None:
@@ -143,7 +143,7 @@ def unpack(archive: Path, directory: Path) -> Path:
 @contextmanager
 def started(count: int, *args: object, env: dict[str, str] | None = None) -> Generator[list[Node]]:
     """Run a command that starts `count` nodes and prints a line of JSON for each."""
-    command = [sys.executable, ROOT / "masterless.py", *map(str, args), "--exit-on-eof"]
+    command = [sys.executable, ROOT / "masterless/__main__.py", *map(str, args), "--exit-on-eof"]
     pipe = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, env=_environment(env)) as process:
         assert process.stdout is not None

@@ -13,15 +13,15 @@ import msgspec
 from msgspec import inspect
 
 from cluster.facts.envelope import Fact
-from cluster.messages import KINDS, Message
-from tui.recording.rec_format import (
+from cluster.observe.recording.rec_format import (
     FactChunk,
     PackedView,
     RecordedMark,
     RecordingHeader,
     RecordingIndex,
 )
-from tui.view.model import ClusterView
+from cluster.observe.view.model import ClusterView
+from cluster.protocol.messages import KINDS, Message
 
 PINNED = Path(__file__).with_name("formats.txt")
 

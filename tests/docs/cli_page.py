@@ -11,10 +11,10 @@ from collections.abc import Iterator
 from unittest import mock
 
 import masterless
+from masterless.cli.commands.guide import absolute_command_line
+from masterless.cli.default_address import DEFAULT_ADDRESS_HELP
+from masterless.cli.options import ADDRESS_HELP
 from tests.docs.markdown import code_list, fenced, page, sentence, table
-from tui.cli.commands.guide import absolute_command_line
-from tui.cli.default_address import DEFAULT_ADDRESS_HELP
-from tui.cli.options import ADDRESS_HELP
 
 PROG = "./demo.sh"
 HEADER = ("Argument", "Description")

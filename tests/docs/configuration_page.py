@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterator
 
 from cluster.config import DEMO, LAN, NEVER_US
+from masterless.cli.settings import CHOICES
 from tests.docs import source
 from tests.docs.markdown import code_list, page, table
-from tui.cli.settings import CHOICES
 
 SETTINGS = {
     "theme": "Selects the colour theme. The default is `light` in a light terminal, and `dark` otherwise.",

@@ -14,13 +14,13 @@ from typing import Final
 
 import pytest
 
-from tests.addons.systems.cassandra.recorded import Recorded
-from tests.addons.systems.couchdb.fake import C4, PASSWORD, fake_cluster
-from tests.addons.systems.couchdb.inspector import alarms, inspecting
-from tests.addons.systems.scenario import Observation
+from cluster.observe.recording.reader import Recording
+from cluster.observe.recording.rec_format import TimelineStatus
 from tests.docs.printed_commands import DOCS, shell_commands
-from tui.recording.reader import Recording
-from tui.recording.rec_format import TimelineStatus
+from tests.masterless.adapters.cassandra.recorded import Recorded
+from tests.masterless.adapters.couchdb.fake import C4, PASSWORD, fake_cluster
+from tests.masterless.adapters.couchdb.inspector import alarms, inspecting
+from tests.masterless.adapters.scenario import Observation
 from tui.scene import Scene
 
 ROOT: Final = Path(__file__).parents[2]
@@ -46,7 +46,13 @@ def mix_scene() -> Scene:
     print("Running `mix --check`, which is expected to report lost writes", flush=True)
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory, "shop.rec")
-        command = [sys.executable, "masterless.py", *mix_check_command(), "--record", str(path)]
+        command = [
+            sys.executable,
+            "masterless/__main__.py",
+            *mix_check_command(),
+            "--record",
+            str(path),
+        ]
         # The failed check keeps its logs in TMPDIR.
         environment = {**os.environ, "TMPDIR": directory}
         subprocess.run(command, cwd=ROOT, env=environment, check=False)

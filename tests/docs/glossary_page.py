@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from tests.docs.markdown import page
-from tui.terms import TERMS, Term
+from tui.help.terms import TERMS, Term
 
 INTRODUCTION = """
 This page defines the terms that the manual and the dashboard use. The linked pages explain how masterless

@@ -15,7 +15,7 @@ from tests.docs.openapi import (
     required_scope,
     served_operations,
 )
-from tui.cli.manual_pages import heading_anchor
+from tui.help.manual_pages import heading_anchor
 
 INTRODUCTION = """
 Every node serves this API on its HTTP address, and any node accepts requests for any key, room or topic.

@@ -8,10 +8,10 @@ from typing import Any, get_args
 
 import yaml
 
-from cluster.api.http import Route
-from cluster.api.routes_kv import QUORUM_MAX
-from cluster.api.server import ROUTES
-from cluster.values.crdt import TYPES
+from cluster.protocol.records.crdt import TYPES
+from cluster.runtime.http_api.http import Route
+from cluster.runtime.http_api.routes_kv import QUORUM_MAX
+from cluster.runtime.http_api.server import ROUTES
 from cluster.values.rooms import Durability, RoomAct
 from cluster.version import VERSION
 from tests.docs.http_errors import ERRORS

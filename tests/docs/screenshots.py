@@ -22,6 +22,15 @@ from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
 from cluster.facts.node import FaultInjected
 from cluster.facts.observer import ProcessObserved, WorkloadCounted
+from cluster.observe.fold.fold import fold
+from cluster.observe.recording.live_buffer import LiveBuffer
+from cluster.observe.recording.rec_format import TimelineStatus
+from cluster.observe.sources.simulated_keys import build_key_replicas, with_result
+from cluster.observe.view.key_inspection import KeyInspection
+from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.model import ClusterView, Simulated
+from cluster.observe.view.names import TABS_BY_NAME, ScreenName
+from cluster.observe.view.stepping import StepModeView
 from cluster.sim.interactive.commands import (
     AdvanceTime,
     ObserveKey,
@@ -33,11 +42,11 @@ from cluster.sim.interactive.commands import (
 from cluster.sim.interactive.links import parse_link
 from cluster.sim.interactive.manual_requests import ManualRequest, ReplicaQuery
 from cluster.sim.interactive.session import WatchSession
+from cluster.sim.stepping.steps import StepState, parse_step
 from cluster.values.fault_actions import parse_fault
 from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
-from cluster.values.steps import StepState, parse_step
-from masterless_addons.site.manual import SCENARIO
+from masterless.site.manual import SCENARIO
 from tests.docs.external_screenshots import cassandra_scene, couchdb_scene, final_scene, mix_scene
 from tests.docs.printed_commands import command_above, option_value, text_above, typed_commands
 from tests.docs.talk_screenshots import talk_frames
@@ -48,25 +57,16 @@ from tests.tui.export.readme_animation import (
     stale_read_frame,
     use_keys_of_real_demo,
 )
-from tui.dashboard.key_operations import choose_coordinator
-from tui.dashboard.path.capabilities import Permissions
-from tui.dashboard.path.narration import narrate
-from tui.dashboard.path.progress import Progress
-from tui.dashboard.path.steps import next_step
+from tui.dashboard.demo.capabilities import Permissions
+from tui.dashboard.demo.narration import narrate
+from tui.dashboard.demo.progress import Progress
+from tui.dashboard.demo.steps import next_step
+from tui.dashboard.key_tab.key_operations import choose_coordinator
 from tui.draw.frame import Frame
 from tui.export.files import render_animated_svg
-from tui.fold.fold import fold
-from tui.names import TABS_BY_NAME, ScreenName
-from tui.recording.live_buffer import LiveBuffer
-from tui.recording.rec_format import TimelineStatus
 from tui.scene import CompareState, Scene
 from tui.screens.recovery.stage_selection import selection_of
 from tui.screens.registry import paint_screen
-from tui.sources.simulated_keys import build_key_replicas, with_result
-from tui.view.key_inspection import KeyInspection
-from tui.view.key_operation import KeyOperation, describe_operation
-from tui.view.model import ClusterView, Simulated
-from tui.view.stepping import StepModeView
 
 IMAGES: Final = Path(__file__).parents[2] / "docs" / "images"
 ELIXIR_RECORDING: Final = Path(__file__).parents[1] / "tui" / "export" / "elixir.rec"

@@ -11,10 +11,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from masterless_addons.site.build import PREVIEW
-from tests.addons.site.hosting import LIVE, TEXT, click, serve, wait_for
-from tests.addons.site.phone import enabled_button
-from tests.chromium import chromium
+from masterless.site.build import PREVIEW
+from tests.masterless.site.hosting import LIVE, TEXT, click, serve, wait_for
+from tests.masterless.site.phone import enabled_button
+from tests.support.chromium import chromium
 
 SIZE: Final = (1200, 630)
 TITLE: Final = "The write succeeds anyway"

@@ -13,14 +13,14 @@ from pathlib import Path
 import msgspec
 from msgspec import inspect as types
 
-from cluster.values.findings import Severity
-from tests.addons.systems.tables import TABLES
+from cluster.observe.health.table import RULES
+from cluster.observe.polling.diagnoses import SHARED, Effect
+from cluster.values.observer.findings import Severity
+from masterless.cli import errors
+from masterless.cli.text.status_report import UNANSWERED, Status
 from tests.docs.markdown import code_list, page, table
-from tui.cli import errors
-from tui.cli.manual_pages import heading_anchor
-from tui.cli.text.status_report import UNANSWERED, Status
-from tui.engines.diagnoses import SHARED, Effect
-from tui.status.health.table import RULES
+from tests.masterless.adapters.tables import TABLES
+from tui.help.manual_pages import heading_anchor
 
 TEXT = tomllib.loads(Path(__file__).with_name("status_text.toml").read_text("utf-8"))
 SEVERITIES: dict[Effect, Severity] = {"affected": "critical", "at-risk": "warning", "none": "info"}

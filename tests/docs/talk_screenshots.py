@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Final
 
 from cluster.experiments.pairs.model import PAIRS
+from masterless.cli.commands.talk_export import capture_slide_scene
 from talk.check import check_deck
 from talk.deck.parser import open_deck
-from talk.export import capture_slide_scene
 from talk.learn.app import _LESSON_KEYS, _MORE_KEYS
 from talk.learn.backends import SimulatedLessonBackend
 from talk.learn.check import run_lesson
@@ -22,10 +22,10 @@ from talk.learn.screen import (
 )
 from talk.learn.session import LessonSession
 from talk.pictures.slide import DiagramData
+from talk.stage.backends.recorded import open_recording
 from talk.stage.measures import MEASURES
 from talk.stage.painting import paint_slide
 from talk.stage.performance import RunningTalk
-from talk.stage.recorded import open_recording
 from tests.docs.printed_commands import command_above, option_value
 from tui.draw.frame import Frame
 from tui.scene import Scene

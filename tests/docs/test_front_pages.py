@@ -55,13 +55,12 @@ def test_map_gives_the_size_of_each_part_in_thousands_of_lines() -> None:
     """A file belongs to the part with the longest matching path. Either rounding is accepted."""
     parts = parts_of_the_map()
     owners = {source: part.name for part in parts for source in part.sources}
-    files = [ROOT / "masterless.py"]
-    files += [file for package in PACKAGES for file in (ROOT / package).rglob("*.py")]
+    files = [file for package in PACKAGES for file in (ROOT / package).rglob("*.py")]
     lines: Counter[str] = Counter()
     for file in files:
         matches = [source for source in owners if file.is_relative_to(ROOT / source)]
         lines[owners[max(matches, key=len)] if matches else ""] += file.read_bytes().count(b"\n")
-    assert lines.pop("") == (ROOT / "masterless_addons/__init__.py").read_bytes().count(b"\n")
+    assert "" not in lines
     outdated = [part.name for part in parts if abs(part.lines - lines[part.name]) >= SIZE_STEP]
     assert {name: lines[name] for name in outdated} == {}
 

@@ -10,8 +10,8 @@ from typing import get_args
 import pytest
 
 from cluster.config import ArchitectureName
-from tests.search.rule_names import rules_in
-from tui.cli.manual_pages import heading_anchor
+from tests.system.search.rule_names import rules_in
+from tui.help.manual_pages import heading_anchor
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs/reference/guarantees.md").read_text("utf-8")

@@ -7,8 +7,8 @@ import re
 import pytest
 
 import masterless
+from masterless.cli.commands import guide
 from tests.docs.generate import REFERENCE
-from tui.cli.commands import guide
 
 
 def letters(text: str) -> str:

@@ -8,26 +8,19 @@ from typing import Any, get_args, get_type_hints
 
 import pytest
 
-from cluster import config, encryption, input_limits, json_depth, messages
-from cluster.api import routes_admin, routes_kv, routes_streams, server, write_ids
+from cluster import config
 from cluster.config import LAN, LOCAL, SECOND
-from cluster.membership import membership
-from cluster.rooms import execution, quiz, router
-from cluster.runtime import driver, option_checks, options
+from cluster.node.rooms import execution, quiz, router
+from cluster.protocol import messages
+from cluster.protocol.membership import membership
+from cluster.protocol.records import crdt, versions
+from cluster.runtime import driver, encryption, option_checks, options
+from cluster.runtime.http_api import routes_admin, routes_kv, routes_streams, server, write_ids
 from cluster.runtime.network import clients, links, names, peer_link, stream
 from cluster.runtime.rooms import files, host, worker, worker_process
 from cluster.runtime.storage import store
-from cluster.values import (
-    crdt,
-    faults,
-    losses,
-    members,
-    pipelines,
-    replicas,
-    room_jobs,
-    rooms,
-    versions,
-)
+from cluster.util import input_limits, json_depth
+from cluster.values import faults, losses, members, pipelines, replicas, room_jobs, rooms
 from talk.deck.limits import BLOCK_DEPTH_MAX, DECK_LIMITS, DEPTH_MAX
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -9,15 +9,17 @@ from typing import get_args
 
 import pytest
 
-from cluster.api.http import HttpError, HttpRequest, UpgradeToStream
-from cluster.api.routes_rooms import FencingTokenJson, RoomJson, RoomListJson
-from cluster.api.routes_streams import PipelineListJson
-from cluster.api.server import HttpApi
 from cluster.facts.envelope import Fact
-from cluster.messages import ErrorCode
+from cluster.protocol.messages import ErrorCode
+from cluster.runtime.http_api.http import HttpError, HttpRequest, UpgradeToStream
+from cluster.runtime.http_api.routes_rooms import FencingTokenJson, RoomJson, RoomListJson
+from cluster.runtime.http_api.routes_streams import PipelineListJson
+from cluster.runtime.http_api.server import HttpApi
 from cluster.values.pipelines import FlowSpec, StageSpec
 from masterless import PACKAGES
-from tests.api.fake_node import FakeNode
+from masterless.cli.commands.guide import SEARCH_RESULTS_MAX
+from masterless.cli.settings import NamedCluster
+from tests.cluster.runtime.http_api.fake_node import FakeNode
 from tests.docs.configuration_page import (
     CLUSTER_SETTINGS,
     INTERNAL_VARIABLES,
@@ -28,9 +30,7 @@ from tests.docs.generate import GENERATORS, REFERENCE
 from tests.docs.http_errors import ERRORS
 from tests.docs.openapi import TEXT, served_operations
 from tests.docs.status_page import TABLES
-from tui.cli import manual_search
-from tui.cli.commands.guide import SEARCH_RESULTS_MAX
-from tui.cli.settings import NamedCluster
+from tui.help import manual_search
 
 ROOT = REFERENCE.parents[1]
 
@@ -106,7 +106,7 @@ def test_documented_object_has_the_fields_of_its_struct(schema: str, struct: typ
 
 @pytest.mark.slow
 def test_every_setting_and_environment_variable_is_documented() -> None:
-    text = "".join((*sources(*PACKAGES), (ROOT / "masterless.py").read_text("utf-8")))
+    text = "".join((*sources(*PACKAGES), (ROOT / "masterless/__main__.py").read_text("utf-8")))
     used = set(re.findall(r'"(MASTERLESS_[A-Z_]+)"', text))
     assert "MASTERLESS_TOKEN" in used
     assert used - {*VARIABLES, *INTERNAL_VARIABLES} == set()

@@ -12,12 +12,12 @@ import pytest
 from cluster.config import SECOND
 from cluster.facts import node as facts
 from cluster.facts.envelope import Fact
+from cluster.observe.view.names import TABS_BY_NAME
 from cluster.sim.interactive.commands import AdvanceTime, Replay
 from cluster.sim.interactive.links import parse_link
 from cluster.sim.interactive.session import WatchSession
 from cluster.values.members import ALIVE, DEAD, SUSPECT
-from masterless_addons.site.manual import SCENARIO
-from tui.names import TABS_BY_NAME
+from masterless.site.manual import SCENARIO
 
 pytestmark = pytest.mark.slow
 

@@ -12,10 +12,10 @@ from urllib.parse import urlsplit
 import pytest
 from markdown_it import MarkdownIt
 
-from masterless_addons.site.manual import HANDOUT, SCENARIO, adapt_for_site, build_pages
+from masterless.cli.errors import CommandError
+from masterless.site.manual import HANDOUT, SCENARIO, adapt_for_site, build_pages
 from tests.docs.code_tour import excerpts
-from tui.cli import manual_pages
-from tui.cli.errors import CommandError
+from tui.help import manual_pages
 
 DOCS = Path(__file__).parents[2] / "docs"
 CONCEPTS = sorted((DOCS / "concepts").glob("*.md"))
@@ -86,7 +86,7 @@ def test_broken_link_fails_the_build(
 
 
 def test_missing_generator_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("masterless_addons.site.manual.find_spec", lambda _name: None)
+    monkeypatch.setattr("masterless.site.manual.find_spec", lambda _name: None)
     with pytest.raises(CommandError, match="zensical"):
         build_pages(tmp_path)
 

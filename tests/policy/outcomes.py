@@ -15,16 +15,16 @@ from collections.abc import Generator
 
 import pytest
 
-from tests.setup_errors import SetupError
+from tests.support.setup_errors import SetupError
 
 ALLOWED_SKIPS = (
     # Many containers have no IPv6 address, and CI can't install one.
-    "tests/real/test_addresses.py::test_cluster_runs_on_ipv6",
-    "tests/addons/systems/erlang/test_connecting.py::test_node_with_an_ipv6_name_is_read",
+    "tests/system/real/test_addresses.py::test_cluster_runs_on_ipv6",
+    "tests/masterless/adapters/erlang/test_connecting.py::test_node_with_an_ipv6_name_is_read",
     "tests/tui/web/test_served.py::test_printed_ipv6_address_serves_the_page",
     # These need a kernel with Btrfs, and a loop device.
-    "tests/runtime/storage/test_lock_file.py::test_store_reads_on_a_full_btrfs",
-    "tests/runtime/storage/test_lock_file.py::test_start_keeps_the_lock_of_a_running_backup",
+    "tests/cluster/runtime/storage/test_lock_file.py::test_store_reads_on_a_full_btrfs",
+    "tests/cluster/runtime/storage/test_lock_file.py::test_start_keeps_the_lock_of_a_running_backup",
 )
 """The tests that may be skipped in CI, without their parameters."""
 

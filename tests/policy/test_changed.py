@@ -7,34 +7,33 @@ from pathlib import Path
 
 import pytest
 
-from tests.policy.changed import (
-    COMPARED_SOURCES,
-    MIRRORS,
-    OUTPUT_COMPARISON,
-    ROOT,
-    changed_since,
-    select_folders,
+from masterless import PACKAGES
+from tests.policy.changed import COVERED_SOURCES, MIRRORS, ROOT, changed_since, select_folders
+
+SYSTEM_SUITES = sorted(
+    str(path.parent.relative_to(ROOT)) for path in ROOT.glob("tests/system/*/__init__.py")
 )
+SYSTEM = " ".join(SYSTEM_SUITES)
 
 
 @pytest.mark.parametrize(
     ("changed", "expected"),
     [
-        ("cluster/store/ring.py", "tests/real tests/store"),
-        ("cluster/membership/moves.py", "tests/membership tests/procedures tests/real"),
-        ("cluster/node.py", "tests"),
-        ("cluster/lab/beam/revision.py", "tests/addons/mix tests/real"),
-        ("masterless_addons/mix/check.py", "tests/addons/mix"),
+        ("cluster/protocol/store/ring.py", f"tests/cluster/protocol/store {SYSTEM}"),
+        ("cluster/node/node.py", f"tests/cluster/node {SYSTEM}"),
+        ("cluster/lab/beam/revision.py", f"tests/masterless/mix {SYSTEM}"),
+        ("tui/screens/overview/overview.py", "tests/system/truth tests/tui/screens/overview"),
+        ("masterless/site/build.py", "tests/masterless/site"),
         (
-            "masterless_addons/systems/redis/deleted/module.py",
-            "tests/addons/systems/redis tests/tui/truth",
+            "masterless/adapters/redis/deleted/module.py",
+            "tests/masterless/adapters/redis tests/system/truth",
         ),
         (
-            "masterless_addons/systems/redis/client.py tui/engines/poller.py",
-            "tests/addons/systems tests/tui/engines tests/tui/truth",
+            "masterless/adapters/redis/client.py cluster/observe/polling/poller.py",
+            f"tests/cluster/observe/polling tests/masterless/adapters {SYSTEM}",
         ),
         ("talk/slides/deck.md docs/teaching/talk.md", "tests/docs tests/talk"),
-        ("tests/rooms/conftest.py", "tests/rooms"),
+        ("tests/cluster/node/rooms/conftest.py", "tests/cluster/node/rooms"),
         ("requirements.lock", "tests"),
         ("", ""),
     ],
@@ -45,18 +44,28 @@ def test_changed_files_select_the_folders_that_mirror_them(changed: str, expecte
 
 def test_every_mirrored_path_exists() -> None:
     assert [path for pair in MIRRORS.items() for path in pair if not (ROOT / path).exists()] == []
-    assert [path for path in COMPARED_SOURCES if not (ROOT / path).exists()] == []
+    sources = {source for covered in COVERED_SOURCES.values() for source in covered}
+    assert [path for path in sources if not (ROOT / path).exists()] == []
 
 
-def test_every_module_that_the_comparison_of_outputs_imports_selects_it() -> None:
-    sources = "".join(path.read_text("utf-8") for path in (ROOT / OUTPUT_COMPARISON).glob("*.py"))
-    modules = set(
-        re.findall(r"^from ((?:tui|cluster\.analysis)[\w.]*) import", sources, re.MULTILINE)
-    )
-    assert "tui.status.health.verdict" in modules
-    for module in modules:
-        selected = select_folders([Path(*module.split(".")).with_suffix(".py")])
-        assert any(map(OUTPUT_COMPARISON.is_relative_to, selected)), module
+@pytest.mark.parametrize("suite", SYSTEM_SUITES)
+def test_every_module_that_a_system_suite_imports_selects_it(suite: str) -> None:
+    sources = "".join(path.read_text("utf-8") for path in (ROOT / suite).rglob("*.py"))
+    pattern = rf"^from ((?:{'|'.join(PACKAGES)})\.[\w.]+) import"
+    modules = set(re.findall(pattern, sources, re.MULTILINE))
+    assert modules
+    paths = {Path(*module.split("."), "module.py") for module in modules}
+    assert [path for path in paths if Path(suite) not in select_folders([path])] == []
+
+
+def test_folders_of_tests_mirror_the_source() -> None:
+    """A folder of tests may group its files further, so only the first three levels must match."""
+    folders = {
+        Path(*path.parent.relative_to(ROOT / "tests").parts[:3])
+        for package in PACKAGES
+        for path in (ROOT / "tests" / package).rglob("test_*.py")
+    }
+    assert sorted(folder for folder in folders if not (ROOT / folder).is_dir()) == []
 
 
 @pytest.mark.slow
@@ -67,7 +76,7 @@ def test_every_module_that_the_comparison_of_outputs_imports_selects_it() -> Non
 def test_script_fails_if_a_test_fails(tmp_path: Path, pytest_status: int, status: int) -> None:
     """The script runs in a copy whose installers do nothing, and whose pytest only exits."""
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci", ignore=shutil.ignore_patterns("eslint"))
-    python = f'[ "$2" = pytest ] || exec echo tests/store; echo "ran $*"; exit {pytest_status}'
+    python = f'[ "$2" = pytest ] || exec echo tests/cluster/protocol/store; echo "ran $*"; exit {pytest_status}'
     for name, body in {"demo.sh": "", ".ci/install": "", ".venv/bin/python": python}.items():
         program = tmp_path / name
         program.parent.mkdir(parents=True, exist_ok=True)
@@ -81,7 +90,7 @@ def test_script_fails_if_a_test_fails(tmp_path: Path, pytest_status: int, status
         start_new_session=True,
         check=False,
     )
-    assert re.search("ran -m pytest .* tests/store", result.stdout), result.stderr
+    assert re.search("ran -m pytest .* tests/cluster/protocol/store", result.stdout), result.stderr
     assert result.returncode == status
 
 

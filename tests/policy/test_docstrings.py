@@ -20,7 +20,7 @@ def test_docstrings_name_only_exceptions_that_the_code_has() -> None:
     paths = [path for name in PACKAGES for path in (ROOT / name).rglob("*.py")]
     known = set(dir(builtins))
     named: dict[str, Path] = {}
-    for path in (*paths, ROOT / "masterless.py"):
+    for path in (*paths, ROOT / "masterless/__main__.py"):
         source = path.read_text("utf-8")
         known.update(EXCEPTION.findall(DOCSTRING.sub("", source)))
         named |= dict.fromkeys(EXCEPTION.findall(" ".join(DOCSTRING.findall(source))), path)

@@ -8,17 +8,21 @@ from pathlib import Path
 
 import pytest
 
-from tests.setup_errors import setting_up
+from tests.support.setup_errors import setting_up
 
 pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.sweep]
 
 ROOT = Path(__file__).parents[2]
-SAMPLE_TESTS = ("tests/test_idle_clock.py", "tests/test_wire.py", "tests/policy/test_outcomes.py")
+SAMPLE_TESTS = (
+    "tests/support/test_idle_clock.py",
+    "tests/cluster/protocol/test_wire.py",
+    "tests/policy/test_outcomes.py",
+)
 """Tests that need the plugins of pytest, and Hypothesis."""
 CHECKS = (
     ("ruff", "format", "--check", "--no-cache"),
     ("ruff", "check", "--no-cache"),
-    ("pyrefly", "check", "cluster/node.py"),
+    ("pyrefly", "check", "cluster/node/node.py"),
     ("lint-imports", "--no-cache"),
     ("mypy", "--strict", "--cache-dir=/dev/null", "-c", "count: int = 1"),
     ("python", "-c", "import tests.bench.drills.amqp, tests.bench.drills.redis_client"),

@@ -20,7 +20,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.setup_errors import SetupError, setting_up
+from tests.support.setup_errors import SetupError, setting_up
 
 pytestmark = pytest.mark.real
 

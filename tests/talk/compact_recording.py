@@ -13,9 +13,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from talk.cli import BUNDLED_DECK
-from talk.stage.recorded import parse_slide_segments
-from tui.recording.rec_format import (
+from cluster.observe.recording.rec_format import (
     MAGIC,
     VIEW_FACTS,
     FactChunk,
@@ -24,10 +22,12 @@ from tui.recording.rec_format import (
     RecordedMark,
     RecordingHeader,
 )
-from tui.recording.scan import RecordReader
-from tui.recording.timeline import read_view
-from tui.recording.writer import Writer
-from tui.view.model import ClusterView
+from cluster.observe.recording.scan import RecordReader
+from cluster.observe.recording.timeline import read_view
+from cluster.observe.recording.writer import Writer
+from cluster.observe.view.model import ClusterView
+from masterless.cli.commands.talk import BUNDLED_DECK
+from talk.stage.backends.recorded import parse_slide_segments
 
 BUNDLED_RECORDING = Path(BUNDLED_DECK).with_suffix(".rec")
 FOLD_FACTS_MAX = 2 * VIEW_FACTS

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.experiments.pairs.model import PAIRS
+from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_files import saved_experiment_results
 from talk.check import DeckReport, SlideReport, check_deck
-from talk.cli import BUNDLED_DECK
-from talk.cli_files import saved_experiment_results
 from talk.deck.model import Deck, Slide, slide_actions
 from talk.deck.parser import open_deck
 from talk.pacing import Pace, step_count
+from talk.stage.backends.pair_worker import ExperimentWorkers
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.measures import MEASURES
-from talk.stage.pair_worker import ExperimentWorkers
-from talk.stage.simulated import SimulatedBackend
 
 SEED = 1
 """The seed of the saved experiment results, which don't depend on the pace."""

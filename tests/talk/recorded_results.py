@@ -18,8 +18,8 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.experiments.pairs.model import PAIRS
+from masterless.cli.commands.talk import BUNDLED_DECK
 from talk.check import DeckReport, check_deck
-from talk.cli import BUNDLED_DECK
 from talk.deck.model import Diagram
 from talk.deck.parser import open_deck
 from talk.deck.vocabulary import FIGURE_OPTIONS, FIGURES
@@ -27,12 +27,12 @@ from talk.picture_check import capture_slide_scene
 from talk.pictures.animations import ANIMATED_KINDS
 from talk.pictures.slide import BEAM_LABEL, SCHEMATIC_LABEL
 from talk.results import BEAM_SOURCE, texts_by_source, written_results
+from talk.stage.backends.recorded import open_recording
+from talk.stage.backends.rehearsal_format import slide_names
 from talk.stage.layout.body import render_slide_diagram
 from talk.stage.layout.scene import SlideScene
 from talk.stage.measures import MEASURES
 from talk.stage.performance import RunningTalk
-from talk.stage.recorded import open_recording
-from talk.stage.rehearsal_format import slide_names
 from talk.transcript import (
     BUNDLED_PICTURES,
     BUNDLED_RESULTS,

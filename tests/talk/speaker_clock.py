@@ -7,14 +7,14 @@ from collections.abc import Callable
 from pathlib import Path
 
 from cluster.config import MS
+from cluster.observe.recording.reader import Recording
+from cluster.observe.view.model import ClusterView
 from talk.check import DeckReport, check_deck
 from talk.deck.model import Deck
 from talk.pacing import Pace
+from talk.stage.backends.recorded import RecordedBackend, load_experiment_results
+from talk.stage.backends.rehearsal_format import experiment_results_path
 from talk.stage.performance import RunningTalk
-from talk.stage.recorded import RecordedBackend, load_experiment_results
-from talk.stage.rehearsal_format import experiment_results_path
-from tui.recording.reader import Recording
-from tui.view.model import ClusterView
 
 FRAME_US = 33 * MS
 LOADING_US = 200 * MS

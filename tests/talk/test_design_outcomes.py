@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.observe.view.model import ClusterView
+from masterless.cli.commands.talk import BUNDLED_DECK
 from talk.check import check_deck
-from talk.cli import BUNDLED_DECK
 from talk.deck.model import diagrams_of
 from talk.deck.parser import open_deck
 from talk.pictures.outcomes import Outcome, parse_outcomes
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.beam.cluster import RECORDED_FINAL, BeamRecording
 from talk.stage.beam.recorder import SPLIT_SIDES
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import read
-from tui.view.model import ClusterView
 
 ARCHITECTURES = ("failover", "majority")
 """The simulated architectures of the slide's first columns. The last column is the Elixir design."""

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from talk.elixir_project import PROJECT
+from masterless.cli.commands.talk_project import PROJECT
 
 RA = next(Path("/usr/lib/rabbitmq/lib").glob("*/plugins/ra-*"), None)
 

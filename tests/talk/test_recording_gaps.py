@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 
 import masterless
-from talk.cli import BUNDLED_DECK
-from talk.cli_files import record_rehearsal
+from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_files import record_rehearsal
 from talk.deck.model import line_text
 from talk.deck.parser import open_deck
 from talk.stage.app import StageApp
-from talk.stage.recording_gaps import gap_notes, gap_notice, unrecorded_slides
+from talk.stage.backends.recording_gaps import gap_notes, gap_notice, unrecorded_slides
 
 pytestmark = pytest.mark.slow
 

@@ -10,18 +10,18 @@ import msgspec
 import pytest
 
 from cluster.config import SECOND
+from cluster.observe.recording.reader import Recording
+from cluster.observe.recording.writer import Writer
 from cluster.values.members import NodeId
 from talk.check import DeckReport, check_deck
 from talk.deck.model import Act, ClusterSpec, Deck
 from talk.rehearsal import KIND, RehearsalRecorder, experiment_results_path, slide_names
 from talk.report import failure_lines
-from talk.stage.backend import TalkBackendError
+from talk.stage.backends.backend import TalkBackendError
+from talk.stage.backends.recorded import RecordedBackend, open_recording, parse_slide_segments
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import RunningTalk
-from talk.stage.recorded import RecordedBackend, open_recording, parse_slide_segments
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, checked, read
-from tui.recording.reader import Recording
-from tui.recording.writer import Writer
 
 TWO = (
     GOOD
@@ -332,7 +332,7 @@ def test_missing_or_corrupt_files_are_reported(
 def test_cluster_recording_is_rejected_as_a_rehearsal(
     made: tuple[Path, DeckReport], tmp_path: Path
 ) -> None:
-    from tui.recording.writer import Recorder
+    from cluster.observe.recording.writer import Recorder
 
     with Recording(made[0]) as recording:
         facts = recording.facts_between(0, 50)

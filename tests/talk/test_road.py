@@ -14,9 +14,9 @@ import pytest
 
 from cluster.experiments.overlay.simulation import PEERS, record_broadcast_traces
 from cluster.experiments.pairs.model import PAIRS
+from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_files import lint_warnings
 from talk.check import DeckReport, check_deck, experiments_with_claims
-from talk.cli import BUNDLED_DECK
-from talk.cli_files import lint_warnings
 from talk.deck.advice import code_labels
 from talk.deck.lint import speaking_time_s
 from talk.deck.model import Deck, Hold, Show, Slide, diagrams_of, is_in_main_sequence, line_text
@@ -24,11 +24,11 @@ from talk.deck.notes import passages
 from talk.deck.parser import open_deck
 from talk.deck.vocabulary import STORY_STAGES
 from talk.stage.app import StageOptions
+from talk.stage.backends.pair_worker import ExperimentWorkers
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.claims import format_claim
 from talk.stage.measures import MEASURES
-from talk.stage.pair_worker import ExperimentWorkers
-from talk.stage.simulated import SimulatedBackend
-from tui.keys import PROGRAM
+from tui.keymap import PROGRAM
 
 SEED = 7
 CLAIMS_MIN = 45

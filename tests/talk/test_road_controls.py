@@ -12,18 +12,18 @@ import pytest
 from textual.events import Key
 
 from cluster.config import MS, SECOND
-from talk.cli import TITLE_KEY_HINT, bundled_outline
+from cluster.observe.view.model import ClusterView
+from masterless.cli.commands.talk import TITLE_KEY_HINT, bundled_outline
 from talk.deck.model import Act, Sleep, Slide, Wait, is_in_main_sequence, slide_actions
 from talk.deck.notes import passage_after, step_count
 from talk.stage.app import StageApp, StageOptions
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.director import SKIP_HINT
 from talk.stage.layout.notes import notes_pages
 from talk.stage.painting import SlideScene, paint_slide
 from talk.stage.performance import RunningTalk, has_python_cluster
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.stage.decks import Board
 from tui.scene import Scene
-from tui.view.model import ClusterView
 
 DECK = bundled_outline().deck
 DEMONSTRATIONS = [slide for slide in DECK.slides if slide.cues and not slide.is_playground]

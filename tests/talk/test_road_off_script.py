@@ -10,15 +10,15 @@ import pytest
 from textual.events import Key
 
 from cluster.config import MS
+from cluster.observe.view.names import TAB_DIGITS
 from cluster.values.members import NodeId
-from talk.cli import BUNDLED_DECK, bundled_outline
+from masterless.cli.commands.talk import BUNDLED_DECK, bundled_outline
 from talk.deck.model import Slide, is_in_main_sequence
 from talk.stage.app import StageApp, StageOptions
-from talk.stage.backend import TalkBackend
+from talk.stage.backends.backend import TalkBackend
+from talk.stage.backends.recorded import RecordedBackend, open_recording
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import RunningTalk, has_python_cluster
-from talk.stage.recorded import RecordedBackend, open_recording
-from talk.stage.simulated import SimulatedBackend
-from tui.names import TAB_DIGITS
 
 pytestmark = pytest.mark.slow
 

@@ -20,12 +20,12 @@ from typing import NamedTuple
 import pytest
 
 from masterless import Simulation
+from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_project import PROJECT, project_files
 from talk.check import check_deck
-from talk.cli import BUNDLED_DECK
 from talk.deck.model import Slide, line_text
-from talk.elixir_project import PROJECT, project_files
+from talk.stage.backends.live import LiveBackend
 from talk.stage.beam.processes import is_elixir_installed
-from talk.stage.live import LiveBackend
 from tests.talk.pictures.slide_steps import deck_at
 
 MERGE, MONITOR = "After a netsplit, merge", "OTP tells each node"

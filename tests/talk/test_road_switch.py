@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 
 from cluster.config import MS
-from talk.cli import bundled_outline
+from masterless.cli.commands.talk import bundled_outline
 from talk.deck.model import is_in_main_sequence
 from talk.deck.notes import step_count
+from talk.stage.backends.recorded import open_recording
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import RunningTalk
-from talk.stage.recorded import open_recording
-from talk.stage.simulated import SimulatedBackend
 
 DECK = bundled_outline().deck
 STEPS = [

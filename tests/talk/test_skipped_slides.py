@@ -7,13 +7,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from talk.cli import _first_slide_index
+from masterless.cli.commands.talk import _first_slide_index
+from masterless.cli.commands.talk_export import page
 from talk.deck.model import Deck
-from talk.export import page
 from talk.outline import TalkOutline
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.beam.slides import BeamSlideController
 from talk.stage.layout.chrome import format_slide_position
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.deck.writing import fenced
 from tests.talk.small_decks import checked, read
 

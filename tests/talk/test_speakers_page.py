@@ -18,14 +18,14 @@ from textual.events import Key
 from textual.keys import _character_to_key
 
 from cluster.config import MS, SECOND
-from talk.cli import BUNDLED_DECK, bundled_outline
+from masterless.cli.commands.talk import BUNDLED_DECK, bundled_outline
 from talk.deck.model import is_in_main_sequence
 from talk.stage.app import StageApp, StageOptions
-from talk.stage.pair_worker import ExperimentWorkers
+from talk.stage.backends.pair_worker import ExperimentWorkers
+from talk.stage.backends.recorded import load_experiment_results
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import RunningTalk
-from talk.stage.recorded import load_experiment_results
-from talk.stage.simulated import SimulatedBackend
-from tui.commands import parse_command
+from tui.actions.commands import parse_command
 
 PAGE = Path(__file__).parents[2] / "docs" / "guide" / "give-the-talk.md"
 DECK = bundled_outline().deck

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 import masterless
-from talk.cli import bundled_outline
+from masterless.cli.commands.talk import bundled_outline
 from talk.deck.model import Say
-from talk.stage.rehearsal_format import slide_names
+from talk.stage.backends.rehearsal_format import slide_names
 from talk.transcript import (
     TextPicture,
     load_bundled_pictures,

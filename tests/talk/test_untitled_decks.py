@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from markdown_it import MarkdownIt
 
+from masterless.cli.commands.talk_export import page
 from talk.check import DeckReport, SlideReport
-from talk.export import page
 from talk.notebook import render_notebook
 from talk.rehearsal import slide_names
 from talk.report import slide_summary_line

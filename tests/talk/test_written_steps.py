@@ -9,12 +9,12 @@ from xml.etree import ElementTree as Xml
 import pytest
 from markdown_it import MarkdownIt
 
+from masterless.cli.commands.talk_export import ScreenshotCollector, page
 from talk.check import DeckReport, check_deck
 from talk.deck.model import Deck
-from talk.export import ScreenshotCollector, page
 from talk.notebook import render_notebook
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import RunningTalk
-from talk.stage.simulated import SimulatedBackend
 from talk.transcript import TextPicture, transcript_lines
 from talk.written_steps import written_steps
 from tests.talk.deck.writing import fenced

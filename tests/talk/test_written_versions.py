@@ -15,17 +15,17 @@ from pathlib import Path
 import pytest
 
 import masterless
+from masterless.cli.commands.talk import BUNDLED_DECK, bundled_outline
+from masterless.cli.commands.talk_export import ScreenshotCollector, page
 from talk.check import DeckReport, check_deck
-from talk.cli import BUNDLED_DECK, bundled_outline
 from talk.deck.model import Say, is_in_main_sequence
-from talk.export import ScreenshotCollector, page
 from talk.notebook import render_notebook
 from talk.picture_check import capture_slide_scene
 from talk.results import result_caption, written_results
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.beam.cluster import BeamCluster
 from talk.stage.painting import paint_slide
 from talk.stage.performance import RunningTalk
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import read
 from tests.talk.speaker_clock import play_as_speaker
 
@@ -62,7 +62,7 @@ def given_talk() -> tuple[DeckReport, dict[int, str]]:
 
     recording, deck = BUNDLED_DECK.with_suffix(".rec"), bundled_outline().deck
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("talk.stage.recorded.TICK_S", 0)
+        patch.setattr("talk.stage.backends.recorded.TICK_S", 0)
         return asyncio.run(play_as_speaker(recording, deck, on_step=look)), screens
 
 

@@ -101,11 +101,11 @@ from cluster.facts.observer import (
     WritesAudited,
     WritesCounted,
 )
-from cluster.values.certificates import ObservedCertificate
-from cluster.values.evidence import Evidence, Requirement
-from cluster.values.findings import Finding
 from cluster.values.members import Address, Claim, MemberState, NodeId
-from cluster.values.observed import (
+from cluster.values.observer.certificates import ObservedCertificate
+from cluster.values.observer.evidence import Evidence, Requirement
+from cluster.values.observer.findings import Finding
+from cluster.values.observer.observed import (
     GroupOpinion,
     LinkTraffic,
     NamedProcess,
@@ -117,19 +117,19 @@ from cluster.values.observed import (
     RingOpinion,
     SkippedCheck,
 )
-from cluster.values.pipelines import StageRow
-from cluster.values.process_messages import (
+from cluster.values.observer.process_messages import (
     LinkCount,
     MessageCount,
     MessageUpdate,
     ProcessMessage,
     ProcessRef,
 )
+from cluster.values.observer.request_failures import RequestFailure
+from cluster.values.observer.writes import NodeWrites, WriteSpan
+from cluster.values.pipelines import StageRow
 from cluster.values.replicas import ReplicaJson, SiblingJson
-from cluster.values.request_failures import RequestFailure
 from cluster.values.rooms import Token
 from cluster.values.snapshot import DrainRow, HintCount, OperationRates
-from cluster.values.writes import NodeWrites, WriteSpan
 from tests.tui.story import SECOND, START, table
 
 N1, N2 = NodeId("n1"), NodeId("n2")

@@ -8,6 +8,8 @@ from collections.abc import Callable
 from textual.pilot import Pilot
 
 from cluster.lab.lab_facts import LabError
+from cluster.observe.recording.timeline import has_state_to_draw
+from cluster.observe.view.names import ScreenName
 from cluster.values.fault_actions import FaultRequest, requested_fault
 from tests.tui.story import QUIET, story
 from tui.dashboard.actions import FaultInjector
@@ -15,8 +17,6 @@ from tui.dashboard.app import MasterlessApp
 from tui.dashboard.feed import FactSink, FactSource, RecordedFacts
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions
-from tui.names import ScreenName
-from tui.recording.timeline import has_state_to_draw
 
 COLOUR = {"TERM": "xterm-256color", "COLORTERM": "truecolor"}
 

@@ -31,7 +31,8 @@ from cluster.facts.node import (
     UpdateSource,
 )
 from cluster.facts.observer import ProcessObserved, WindowClosed, WorkloadCounted
-from cluster.store.ring import build_architecture_ring, build_ring
+from cluster.observe.view.model import LAB, OBSERVER
+from cluster.protocol.store.ring import build_architecture_ring, build_ring
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from cluster.values.snapshot import (
     NO_MASTER,
@@ -44,7 +45,6 @@ from cluster.values.snapshot import (
     TreeComparison,
     duration_bucket_index,
 )
-from tui.view.model import LAB, OBSERVER
 
 MS: Final = 1_000
 SECOND: Final = 1_000_000
@@ -78,7 +78,7 @@ class Teller:
         self.names = names(nodes)
         self.architecture: ArchitectureName = "masterless"
         self.rules: dict[NodeId, FollowedMaster] = {}
-        """Maps each node to the master that it follows. See `tests.tui.status.mastered`."""
+        """Maps each node to the master that it follows. See `tests.cluster.observe.mastered`."""
         self.random = Random(4)
         self.facts: list[Fact] = []
         self.epoch: dict[NodeId, int] = dict.fromkeys(self.names, 0)

@@ -9,9 +9,11 @@ from msgspec.structs import replace
 from cluster.facts.envelope import Fact, Payload
 from cluster.facts.node import FaultHealed, FaultInjected
 from cluster.facts.observer import MessagesCounted, MessagesObserved, WritesAudited, WritesCounted
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.model import LAB
 from cluster.values.members import NodeId
-from cluster.values.observed import NamedProcess
-from cluster.values.process_messages import (
+from cluster.values.observer.observed import NamedProcess
+from cluster.values.observer.process_messages import (
     LinkCount,
     LinkMode,
     MessageCount,
@@ -21,10 +23,8 @@ from cluster.values.process_messages import (
     ProcessMessage,
     ProcessRef,
 )
-from cluster.values.writes import NodeWrites
+from cluster.values.observer.writes import NodeWrites
 from tests.tui.observed_cluster import ObservedCluster
-from tui.fold.fold import fold
-from tui.view.model import LAB
 
 N1, N2, N3 = (NodeId(f"n{number}@127.0.0.1") for number in (1, 2, 3))
 CART: Final = ProcessRef(N3, "<0.150.0>", ":cart", ":global")

@@ -10,16 +10,22 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
-from cluster.values.evidence import Evidence
+from cluster.observe.fold.fold import fold
+from cluster.observe.polling.poll import Poll, PolledNode, PolledState
+from cluster.observe.sources.poll_facts import PollDiffer
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.rings.ring_ranges import build_layout
 from cluster.values.members import MemberState, NodeId
-from cluster.values.observed import GroupView, NamedProcess, PeerTraffic, RingLayout, RingTerms
+from cluster.values.observer.evidence import Evidence
+from cluster.values.observer.observed import (
+    GroupView,
+    NamedProcess,
+    PeerTraffic,
+    RingLayout,
+    RingTerms,
+)
 from cluster.values.snapshot import EngineInfo, SystemTraits
-from tui.engines.poll import Poll, PolledNode, PolledState
-from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.sources.poll_facts import PollDiffer
-from tui.view.model import ClusterView
-from tui.view.ring_ranges import build_layout
 
 START: Final = 1_700_000_000_000_000
 STEP_US: Final = 500_000

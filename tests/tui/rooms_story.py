@@ -29,13 +29,13 @@ from cluster.facts.node import (
     UpdateSource,
 )
 from cluster.facts.observer import ProcessObserved
-from cluster.store.ring import partition_of
+from cluster.observe.view.model import LAB
+from cluster.protocol.store.ring import partition_of
 from cluster.values.members import Address, NodeId
 from cluster.values.rooms import NO_TOKEN, Token, room_key
 from cluster.values.snapshot import NO_ROOMS, RoomCounts, RoomRow
 from tests.tui.narrator import ALIVE, DEAD_STATE, MS, N4, SECOND, SUSPECT, Teller
 from tests.tui.story import KILLED, fall, mourn, opening, scene_at, view_at
-from tui.view.model import LAB
 
 __all__ = ["scene_at", "view_at"]  # Re-exported for the tests that import this module.
 

@@ -9,21 +9,21 @@ from typing import get_args
 import pytest
 from msgspec.structs import replace
 
+from cluster.observe.fold.fold import fold
+from cluster.observe.recording.live_buffer import LiveBuffer
+from cluster.observe.recording.playback import PlaybackController
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.names import ScreenName
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster
 from tests.tui.story import DEAD, KILLED, QUIET, scene_at, story
+from tui.actions.footer import fit_action_labels, footer_actions
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.slow_replay import LEAD_US, NO_FAILURE, SlowMotionReplay
 from tui.draw.frame import Button, ClickRegion, Frame
-from tui.fold.fold import fold
-from tui.footer import fit_action_labels, footer_actions
-from tui.keys import KEYS
-from tui.names import ScreenName
-from tui.recording.live_buffer import LiveBuffer
-from tui.recording.playback import PlaybackController
+from tui.keymap import KEYS
 from tui.scene import Scene
 from tui.screens.chrome.footer import paint_footer
 from tui.screens.overview.screen import paint as paint_home
-from tui.view.model import ClusterView
 
 
 def demo(at: int) -> Scene:

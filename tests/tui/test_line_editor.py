@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from random import Random
 
-from tui.commands import PutKey, parse_command
+from cluster.observe.view.model import ClusterView
+from tui.actions.commands import PutKey, parse_command
 from tui.draw.frame import Frame
 from tui.line_editor import HISTORY_MAX, LINE_MAX, LineEditor, TypedLine
 from tui.screens.chrome.prompt import paint_input
-from tui.view.model import ClusterView
 
 
 def offer(text: str) -> tuple[str, ...]:

@@ -11,7 +11,7 @@ from io import BytesIO, TextIOWrapper
 
 import pytest
 
-from tests.cli.test_start import COMMAND, ROOT
+from tests.masterless.cli.test_start import COMMAND, ROOT
 from tui.terminal import (
     ATTRIBUTES,
     BACKGROUND,

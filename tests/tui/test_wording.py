@@ -7,11 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tui import app
-from tui.dashboard import actions, compare_player, pointer, saving
-from tui.dashboard.link_faults import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED
-from tui.dashboard.shortcuts import NOTHING_TO_COPY
-from tui.recording.playback import (
+from cluster.observe.recording.playback import (
     EARLIEST_FACT,
     EARLIEST_MOMENT,
     LATEST_FACT,
@@ -19,8 +15,12 @@ from tui.recording.playback import (
     NO_EARLIER_MARK,
     NO_LATER_MARK_LIVE,
 )
-from tui.recording.reader import NotARecordingError, Recording
-from tui.recording.rec_format import MAGIC
+from cluster.observe.recording.reader import NotARecordingError, Recording
+from cluster.observe.recording.rec_format import MAGIC
+from tui import app
+from tui.dashboard import actions, compare_player, pointer, saving
+from tui.dashboard.link_faults import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED
+from tui.dashboard.shortcuts import NOTHING_TO_COPY
 from tui.web import options
 
 pytestmark = pytest.mark.wording

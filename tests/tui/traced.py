@@ -11,16 +11,16 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import OperationStarted
-from cluster.messages import GetRequest, PutRequest
+from cluster.observe.fold.fold import fold
+from cluster.observe.stories.story import CausalTrace, build_trace, trace_roots
+from cluster.observe.stories.story_selection import TraceSelection
+from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.view.model import ClusterView
+from cluster.protocol.messages import GetRequest, PutRequest
 from cluster.values.members import MemberState
-from tests.world import World
+from tests.support.world import World
 from tui.draw.frame import Frame
-from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.status.stories.story import CausalTrace, build_trace, trace_roots
-from tui.status.stories.story_selection import TraceSelection
-from tui.status.stories.trace_index import TraceIndex
-from tui.view.model import ClusterView
 
 KEY = b"room:7/a1"
 

@@ -26,7 +26,7 @@ from string import ascii_lowercase
 from masterless import PACKAGES
 
 ROOT = Path(__file__).parents[2]
-SOURCES = (*PACKAGES, "masterless.py")
+SOURCES = PACKAGES
 VERBATIM = "# verbatim"
 PROTECTED = re.compile(r"`[^`]*`|\{[^}]*\}|%\(\w+\)\w|\S*(?:[\d_/=<>@%\\]|--|\w[.:]\w)\S*")
 WORD = re.compile(r"\b[A-Za-z][a-z]+\b")

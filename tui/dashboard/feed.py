@@ -10,13 +10,13 @@ from msgspec import Struct
 
 from cluster.config import TimeUs
 from cluster.facts.envelope import Fact
+from cluster.observe.fold.fold import fold
+from cluster.observe.recording.playback import Notice, PlaybackController
+from cluster.observe.recording.timeline import FactTimeline
+from cluster.observe.state.observed import time_to_display
+from cluster.observe.view.model import ClusterView, Simulated
+from cluster.observe.view.names import Action
 from cluster.runtime import clock
-from tui.fold.fold import fold
-from tui.names import Action
-from tui.recording.playback import Notice, PlaybackController
-from tui.recording.timeline import FactTimeline
-from tui.status.state.observed import time_to_display
-from tui.view.model import ClusterView, Simulated
 
 ViewClock = Callable[[ClusterView], int]
 """Returns the time to display for a view, in microseconds."""

@@ -10,6 +10,9 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from cluster.lab.lab_facts import LabError
+from cluster.observe.recording.playback import Notice
+from cluster.observe.state.nodes.liveness import fault_refusal
+from cluster.observe.view.model import ClusterView
 from cluster.values.fault_actions import (
     FaultAction,
     FaultRequest,
@@ -20,9 +23,6 @@ from cluster.values.fault_actions import (
 from cluster.values.faults import Direction, describe_link
 from cluster.values.members import Address, NodeId
 from tui.dashboard.actions import ONLY_CUTS
-from tui.recording.playback import Notice
-from tui.status.state.liveness import fault_refusal
-from tui.view.model import ClusterView
 
 NOTHING_TO_UNDO: Final = "This dashboard has cut no links. Use :heal to heal links that others cut."
 
@@ -210,7 +210,7 @@ class LinkFaultInjector:
     async def _send_link_request(
         self, address: Address, cut_or_heal: str, peers: tuple[NodeId, ...], direction: Direction
     ) -> None:
-        from cluster.api.http_client import HttpApiClient
+        from cluster.runtime.http_api.http_client import HttpApiClient
 
         async with HttpApiClient(address, timeout_s=ORDER_TIMEOUT_S) as client:
             await client.inject_fault(cut_or_heal, peers=peers, direction=direction)

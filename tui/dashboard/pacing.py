@@ -13,6 +13,12 @@ from threading import Thread
 from typing import Final
 
 from cluster.analysis.incidents.model import Incident
+from cluster.observe.recording.timeline import has_state_to_draw
+from cluster.observe.state.system import engine_info
+from cluster.observe.stories.story_playback import ROW_US
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.names import ScreenName
 from cluster.runtime import clock
 from cluster.sim.workers import HAS_THREADS
 from tui.dashboard.feed import (
@@ -23,14 +29,8 @@ from tui.dashboard.state import DashboardState
 from tui.draw.themes import (
     IDLE_US,
 )
-from tui.names import ScreenName
-from tui.recording.timeline import has_state_to_draw
 from tui.scene import Scene
 from tui.screens.registry import PAINTERS
-from tui.status.state.system import engine_info
-from tui.status.stories.story_playback import ROW_US
-from tui.view.memo import IdentityCache
-from tui.view.model import ClusterView
 
 FPS: Final = 30
 TICK_US: Final = 1_000_000 // FPS
@@ -49,7 +49,7 @@ IMPORT_DELAY_US: Final = 3_000_000
 """The delay before the other painters are imported, which leaves the CPU to the starting nodes."""
 FIGURES: Final[tuple[ScreenName, ...]] = ("overview", "ring")
 """The screens that are painted less often while only figures change."""
-SLOW_MODULES: Final = ("plotext", "cluster.client.async_transport")
+SLOW_MODULES: Final = ("plotext", "cluster.client.network.async_transport")
 """Slow modules that painters and the Keys tab's HTTP client import on first use."""
 
 

@@ -8,9 +8,9 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
-from tui.commands import InvalidCommandError, ResetCluster
+from cluster.observe.view.format import counted
+from tui.actions.commands import InvalidCommandError, ResetCluster
 from tui.draw.themes import AppearanceOptions
-from tui.view.format import counted
 
 NO_RESET: Final = ":reset works only in sim, an unscripted demo, and a talk's live Python Q & A."
 

@@ -16,14 +16,14 @@ from pathlib import Path
 from time import localtime, strftime
 from typing import TYPE_CHECKING, Final
 
-from cluster.atomic_files import replace_atomically
-from cluster.output_files import OutputKind, check_replaceable
-from tui.keys import PROGRAM
-from tui.view.format import format_stopwatch
-from tui.view.model import ClusterView
+from cluster.observe.view.format import format_stopwatch
+from cluster.observe.view.model import ClusterView
+from cluster.util.atomic_files import replace_atomically
+from cluster.util.output_files import OutputKind, check_replaceable
+from tui.keymap import PROGRAM
 
 if TYPE_CHECKING:
-    from tui.recording.live_buffer import LiveBuffer
+    from cluster.observe.recording.live_buffer import LiveBuffer
 
 PIECES_PER_STEP: Final = 64
 """Number of pieces of the live buffer, about 1 MB, that are written before yielding to the event
@@ -143,7 +143,7 @@ async def save_recording_file(
     directory: Path | None = None,
 ) -> Path:
     """Write a live buffer to a new `.rec` file and return its path. Raises SavingError."""
-    from tui.recording.writer import Writer, build_header
+    from cluster.observe.recording.writer import Writer, build_header
 
     path = create_unique_file(file_stem, "rec", directory)
     with _fill_unique_file(path) as part, part.open("wb") as file:

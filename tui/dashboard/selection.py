@@ -1,7 +1,7 @@
 """The viewer's selection (screen, node, room, message sequence and scroll position), and how keys
 and clicks change it.
 
-`apply_shortcut` and `apply_click` are pure. `tui.recording.playback` manages the displayed time,
+`apply_shortcut` and `apply_click` are pure. `cluster.observe.recording.playback` manages the displayed time,
 `tui.dashboard.actions` manages faults, and `tui.dashboard.pointer` manages links between screens.
 """
 
@@ -12,15 +12,28 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.observe.details.applications import adjacent_application
+from cluster.observe.details.metrics import PlotName, next_plot, plot_for_click_target
+from cluster.observe.details.room_lanes import adjacent_room
+from cluster.observe.state.data.coverage import most_common_ring
+from cluster.observe.state.observed import adjacent_ring_name, ring_to_display
+from cluster.observe.stories.story_selection import (
+    EMPTY_SELECTION,
+    TraceSelection,
+    apply_trace_click,
+    apply_trace_shortcut,
+)
+from cluster.observe.stories.traffic_ranking import TrafficKey
+from cluster.observe.view.application import ProcessName
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.names import TAB_DIGITS, Action, ScreenName
 from cluster.values.members import NodeId
 from cluster.values.snapshot import SHELL_LABEL
-from tui.dashboard.key_operations import choose_coordinator
+from tui.dashboard.key_tab.key_operations import choose_coordinator
 from tui.draw.frame import APPLICATION, ROOM
-from tui.keys import SCREENS
-from tui.names import TAB_DIGITS, Action, ScreenName
+from tui.keymap import SCREENS
 from tui.scene import Scene, StageSelection, has_stage_pictures
-from tui.screens.messages.story_pictures import picture_entries
-from tui.screens.observed.following import (
+from tui.screens.external.following import (
     PROCESS_TARGET,
     TRAFFIC_TARGET,
     adjacent_item,
@@ -30,21 +43,8 @@ from tui.screens.observed.following import (
     click_target,
     matching_traffic,
 )
+from tui.screens.messages.story_pictures import picture_entries
 from tui.screens.recovery.stage_selection import STAGE_TARGET, adjacent_stage, clicked_stage
-from tui.status.details.applications import adjacent_application
-from tui.status.details.metrics import PlotName, next_plot, plot_for_click_target
-from tui.status.details.room_lanes import adjacent_room
-from tui.status.state.coverage import most_common_ring
-from tui.status.state.observed import adjacent_ring_name, ring_to_display
-from tui.status.stories.story_selection import (
-    EMPTY_SELECTION,
-    TraceSelection,
-    apply_trace_click,
-    apply_trace_shortcut,
-)
-from tui.status.stories.traffic_ranking import TrafficKey
-from tui.view.application import ProcessName
-from tui.view.model import ClusterView
 
 
 class Selection(Struct, frozen=True):

@@ -1,4 +1,4 @@
-"""Performs the actions of the keyboard shortcuts in `tui.keys`, by calling the dashboard's controllers."""
+"""Performs the actions of the keyboard shortcuts in `tui.keymap`, by calling the dashboard's controllers."""
 
 from __future__ import annotations
 
@@ -8,6 +8,9 @@ from typing import Final, get_args
 
 from msgspec.structs import replace
 
+from cluster.observe.recording.playback import PlaybackCommand
+from cluster.observe.state.system import engine_info
+from cluster.observe.view.names import SCREEN_TITLES, Action
 from cluster.values.fault_actions import FaultAction
 from cluster.values.faults import ORDERS
 from cluster.values.members import NodeId
@@ -17,15 +20,15 @@ from tui.dashboard.compare_player import CompareController
 from tui.dashboard.feed import (
     FactFeed,
 )
-from tui.dashboard.key_controls import KeyValueControls
-from tui.dashboard.key_operations import choose_coordinator
+from tui.dashboard.key_tab.key_controls import KeyValueControls
+from tui.dashboard.key_tab.key_operations import choose_coordinator
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.pointer import LinkNavigator
 from tui.dashboard.saving import CaptureSaver
 from tui.dashboard.selection import apply_shortcut, clipboard_text
 from tui.dashboard.slow_replay import SlowMotionReplay
 from tui.dashboard.state import DashboardState
-from tui.keys import (
+from tui.keymap import (
     BY_ACTION,
     PROGRAM,
     DashboardHost,
@@ -33,10 +36,7 @@ from tui.keys import (
     node_to_undrain,
     undo_fault_command,
 )
-from tui.names import SCREEN_TITLES, Action
-from tui.recording.playback import PlaybackCommand
 from tui.scene import can_enlarge
-from tui.status.state.system import engine_info
 
 NOTHING_TO_COPY: Final = "Nothing is selected. Press ↓ to select a node."
 NO_LARGE_PICTURE: Final = "The large picture needs the dashboard of a masterless cluster."

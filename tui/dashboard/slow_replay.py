@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.config import TimeUs
-from tui.recording.playback import Notice, PlaybackController, Player
-from tui.status.stories.last_failure import FAILURE_MARKS, last_failure_time
-from tui.view.model import ClusterView
+from cluster.observe.recording.playback import Notice, PlaybackController, Player
+from cluster.observe.stories.last_failure import FAILURE_MARKS, last_failure_time
+from cluster.observe.view.model import ClusterView
 
 LEAD_US: Final = 400_000
 """Cluster time that is shown before the fault."""

@@ -7,24 +7,24 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.runtime import clock
-from tui.dashboard.feed import FactFeed
-from tui.dashboard.selection import open_screen
-from tui.dashboard.state import DashboardState
-from tui.explain.stages import displayed_incident, scene_incident
-from tui.names import Action, ScreenName
-from tui.recording.playback import Player
-from tui.recording.stage_moments import (
+from cluster.observe.recording.playback import Player
+from cluster.observe.recording.stage_moments import (
     account_at,
     find_account,
     stage_cards,
     stage_moment,
     walked_stages,
 )
+from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.names import Action, ScreenName
+from cluster.runtime import clock
+from tui.dashboard.feed import FactFeed
+from tui.dashboard.selection import open_screen
+from tui.dashboard.state import DashboardState
+from tui.explain.stages import displayed_incident, scene_incident
 from tui.scene import Scene, WalkStop, can_walk
 from tui.screens.recovery.stage_selection import selection_of
-from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
-from tui.view.model import ClusterView
 
 NO_HISTORY: Final = "The history starts after this failure. ← and → show its stages."
 NOT_BEGUN: Final = "That stage hasn't happened."

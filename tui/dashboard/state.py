@@ -6,12 +6,12 @@ from dataclasses import dataclass, field
 from time import localtime
 from typing import Final
 
+from cluster.observe.view.names import ScreenName
 from cluster.runtime import clock
 from tui.dashboard.selection import Selection
 from tui.draw.themes import (
     Appearance,
 )
-from tui.names import ScreenName
 
 NOTICE_US: Final = 5_000_000
 ANNOUNCEMENTS_MAX: Final = 4

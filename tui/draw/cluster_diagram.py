@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from cluster.observe.view.glyphs import GlyphSet
 from tui.draw.node_box import NodeBox
 from tui.draw.ring_band import Arc, ReplicaMark, RingSegment
-from tui.glyphs import GlyphSet
 
 
 class Arrow(NamedTuple):

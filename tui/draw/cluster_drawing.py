@@ -12,6 +12,8 @@ from functools import lru_cache
 from math import atan2, hypot, tau
 from typing import Final
 
+from cluster.observe.view.glyphs import SETS, GlyphSet
+from cluster.observe.view.text_width import text_width
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram, RingMarker
 from tui.draw.frame import DOTS_X, DOTS_Y, CellStyle, CellXY, DotRaster, Frame, Point, intern_style
 from tui.draw.node_box import FILLS, KEY_MARK, NodeBox, node_bounds, paint_node
@@ -37,8 +39,6 @@ from tui.draw.ring_band import (
     segment_label_boxes,
 )
 from tui.draw.ring_marker import paint_ring_marker, place_beside_label, place_ring_marker
-from tui.glyphs import SETS, GlyphSet
-from tui.view.text_width import text_width
 
 _HEADS: Final[dict[GlyphSet, str]] = {
     "braille": "▶▼◀▲",

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from typing import Final, Literal, NamedTuple
 
+from cluster.observe.view.text_width import pad_to_width, text_width
 from tui.draw.frame import CONTROL_REPLACEMENTS, CellStyle, ClickRegion, ColourRole, Frame
 from tui.draw.panel import Box, first_fitting, fit
-from tui.view.text_width import pad_to_width, text_width
 
 KEY_MARK: Final = "◆"
 HINT_MARK: Final = "◇"

@@ -10,12 +10,12 @@ from itertools import groupby
 from typing import Literal, NamedTuple
 
 from cluster.analysis.availability import OutcomeCounts
-from cluster.values.writes import WriteState
+from cluster.observe.view.glyphs import SETS, GlyphSet
+from cluster.values.observer.writes import WriteState
 from tui.draw.axis import TimeAxis
 from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.panel import first_fitting
 from tui.draw.sparkline import vertical_bar_glyphs
-from tui.glyphs import SETS, GlyphSet
 
 Outcome = Literal["succeeded", "some failed", "failed", WriteState]
 

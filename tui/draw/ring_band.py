@@ -15,6 +15,7 @@ from itertools import product
 from math import atan2, cos, hypot, sin, tau
 from typing import Final, Literal, NamedTuple
 
+from cluster.observe.view.glyphs import SETS, GlyphSet
 from tui.draw.frame import (
     DOTS_X,
     DOTS_Y,
@@ -27,7 +28,6 @@ from tui.draw.frame import (
     intern_style,
 )
 from tui.draw.panel import INVERTED, Box
-from tui.glyphs import SETS, GlyphSet
 
 Weight = Literal["full", "half", "line", "crossed"]
 """How much of the band's thickness an arc fills. A "crossed" arc consists of crosses."""

@@ -14,13 +14,13 @@ from itertools import product
 from math import dist
 from typing import Final, NamedTuple
 
+from cluster.observe.view.text_width import pad_to_width, text_width
 from tui.draw.cluster_diagram import RingMarker
 from tui.draw.frame import DOTS_X, DOTS_Y, CellXY, Frame
 from tui.draw.node_box import KEY_MARK
 from tui.draw.node_layout import nearby_boxes, overlaps_any
 from tui.draw.panel import INVERTED, Box
 from tui.draw.ring_band import RingGeometry, band_cells
-from tui.view.text_width import pad_to_width, text_width
 
 _NAMES_WIDTH_MAX: Final = 20
 """Columns above which the names of the replicas would hide too much of the picture."""

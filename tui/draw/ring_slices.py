@@ -13,6 +13,8 @@ from itertools import combinations, product
 from math import cos, hypot, sin, tau
 from typing import Final, NamedTuple
 
+from cluster.observe.view.glyphs import GlyphSet
+from cluster.observe.view.text_width import text_width
 from tui.draw.frame import (
     DOTS_X,
     DOTS_Y,
@@ -25,8 +27,6 @@ from tui.draw.frame import (
 )
 from tui.draw.panel import INVERTED, Box
 from tui.draw.ring_band import Arc, RingGeometry, band_cells, dots_glyph, draw_ring
-from tui.glyphs import GlyphSet
-from tui.view.text_width import text_width
 
 _BLOCK_DISTANCE: Final = 0.66
 """Usual distance of a block from the hub, as a fraction of the inner radius."""

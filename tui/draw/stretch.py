@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from tui.view.series import Series
+from cluster.observe.view.series import Series
 
 SPAN_US: Final = 60_000_000
 _SLOT_STEP_US: Final = 500_000

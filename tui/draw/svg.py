@@ -16,9 +16,9 @@ from typing import Final
 from msgspec import Struct
 from rich.color import Color
 
+from cluster.observe.view.text_width import SECOND_HALF
 from tui.draw.frame import QUADRANTS, CellStyle, Frame, style_by_id
 from tui.draw.themes import Palette, Theme
-from tui.view.text_width import SECOND_HALF
 
 CELL_W: Final = 10
 CELL_H: Final = 20

@@ -4,7 +4,7 @@ their space, and paint it.
 From an episode to a picture
 ----------------------------
 
-1. The fold collects the messages and the copies of an incident in its episode (`tui.view.episodes`).
+1. The fold collects the messages and the copies of an incident in its episode (`cluster.observe.view.episodes`).
 2. `stages` selects the incident, and lists its stages.
 3. `pictures` derives a `StagePicture` and its caption from the episode, for each stage.
 4. `chapters` combines neighbouring stages, and keeps each chapter until its caption can have been read.

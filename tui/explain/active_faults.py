@@ -9,14 +9,14 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.facts.node import OperationStarted
+from cluster.observe.state.incident_accounts import IncidentAccount, unresolved_incidents
+from cluster.observe.state.nodes.liveness import are_running
+from cluster.observe.stories.story import CausalTrace
+from cluster.observe.view.episodes.link_faults import LinkEpisode
+from cluster.observe.view.model import ClusterView, TimelineMark
 from cluster.values.members import NodeId
 from tui.explain.chapters import Chapter, held_until
 from tui.scene import Scene
-from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
-from tui.status.state.liveness import are_running
-from tui.status.stories.story import CausalTrace
-from tui.view.episodes.link_faults import LinkEpisode
-from tui.view.model import ClusterView, TimelineMark
 
 _NODE_FAULTS: Final = ("kill", "stop", "pause", "wipe", "isolate", "partition")
 """The injected faults that open an incident."""

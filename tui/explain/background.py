@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from tui.status.state.agreement import is_live
-from tui.status.state.incident_accounts import incident_accounts
-from tui.view.model import ClusterView
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.state.nodes.agreement import is_live
+from cluster.observe.view.model import ClusterView
 
 OTHER_CLIENTS: Final = "other clients"
 """The `Meaning.code` of such a total."""

@@ -10,6 +10,11 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import IncidentStage, StageName
 from cluster.config import MS
+from cluster.observe.details.incident_stages import incident_stages
+from cluster.observe.state.incident_accounts import IncidentAccount
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.view.format import duration
+from cluster.observe.view.memo import IdentityCache
 from tui.explain.caption.moment import Caption
 from tui.explain.chapters import CHAPTER_STAGES, Chapter
 from tui.explain.followed import highlighted_key
@@ -21,11 +26,6 @@ from tui.explain.pictures.partitions import is_leave
 from tui.explain.stages import stage_titles
 from tui.explain.write_steps import Step
 from tui.scene import Scene
-from tui.status.details.incident_stages import incident_stages
-from tui.status.state.incident_accounts import IncidentAccount
-from tui.status.state.masters import architecture_of
-from tui.view.format import duration
-from tui.view.memo import IdentityCache
 
 
 class Slot(NamedTuple):

@@ -15,16 +15,16 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import StageName
 from cluster.config import SECOND
+from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.state.nodes.stability import is_mere_suspicion, is_symptom
+from cluster.observe.stories.last_failure import latest_news_at
+from cluster.observe.view.episodes.model import EpisodeId
 from tui.explain.pictures.chapter_captions import ChapterKind, chapter_caption
 from tui.explain.pictures.key_repairs import repair_after_return
 from tui.explain.pictures.model import stage_of
 from tui.explain.stages import recent_incident
 from tui.scene import Scene
-from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
-from tui.status.state.masters import architecture_of
-from tui.status.state.stability import is_mere_suspicion, is_symptom
-from tui.status.stories.last_failure import latest_news_at
-from tui.view.episodes.model import EpisodeId
 
 HOLD_US: Final = 4 * SECOND
 _OPERATION_US: Final = 5_500_000

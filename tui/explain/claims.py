@@ -14,19 +14,19 @@ from msgspec.structs import replace
 from cluster.analysis.availability import OUTAGE_BOUND_US
 from cluster.analysis.masters import split_brain_duration_us, terms_with_several_masters
 from cluster.analysis.percentages import format_percent
+from cluster.observe.health.findings import assess_health
+from cluster.observe.state.assessment import Assessment, Side, assess
+from cluster.observe.state.data.client_writes import read_back_result
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.state.nodes.agreement import member_agreement
+from cluster.observe.state.nodes.connection import is_disconnected
+from cluster.observe.state.requirements import outdated_replicas
+from cluster.observe.view.format import counted, duration, join_spaced
+from cluster.observe.view.glyphs import Glyphs
 from tui.draw.frame import StyledSpan
 from tui.explain.ring_state import sides_in_order
-from tui.glyphs import Glyphs
 from tui.scene import Scene
-from tui.status.health.findings import assess_health
-from tui.status.state.agreement import member_agreement
-from tui.status.state.assessment import Assessment, Side, assess
-from tui.status.state.client_writes import read_back_result
-from tui.status.state.connection import is_disconnected
-from tui.status.state.incident_accounts import incident_accounts
-from tui.status.state.masters import architecture_of
-from tui.status.state.requirements import outdated_replicas
-from tui.view.format import counted, duration, join_spaced
 
 ClaimMark = Literal["yes", "no", "open", "pending"]
 """The status of a checked guarantee. The status is "pending" until the guarantee has been tested.

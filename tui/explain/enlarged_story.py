@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from itertools import filterfalse
 
+from cluster.observe.details.key_copies import KeyCopies
+from cluster.observe.view.episodes.model import EpisodeId
 from cluster.values.key_names import is_about_key
 from tui.explain.chapter_story import Section, chapter_story
 from tui.explain.chapters import Chapter, current_chapter
@@ -12,8 +14,6 @@ from tui.explain.pictured_story import PicturedStory, pictured_story
 from tui.explain.stages import RECENT_US
 from tui.explain.write_steps import Step
 from tui.scene import Scene
-from tui.status.details.key_copies import KeyCopies
-from tui.view.episodes.model import EpisodeId
 
 
 def enlarged_story(scene: Scene, copies: KeyCopies) -> PicturedStory:

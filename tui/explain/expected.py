@@ -6,10 +6,10 @@ health checks marks such findings with `Rule.is_expected`.
 
 from __future__ import annotations
 
-from tui.names import ScreenName
+from cluster.observe.health.findings import assess_health
+from cluster.observe.state.assessment import assess
+from cluster.observe.view.names import ScreenName
 from tui.scene import Scene
-from tui.status.health.findings import assess_health
-from tui.status.state.assessment import assess
 
 
 def expected_findings(scene: Scene, screen: ScreenName) -> frozenset[str]:

@@ -5,25 +5,30 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.facts.node import OperationStarted
-from cluster.values.key_names import is_about_key, key_label
-from cluster.values.members import NodeId
-from tui.draw.cluster_diagram import Arrow
-from tui.draw.frame import CONTROL_REPLACEMENTS
-from tui.scene import Scene
-from tui.status.details.key_copies import KeyCopies, key_copies
-from tui.status.details.key_writes import unquoted_text
-from tui.status.details.short_values import shortened
-from tui.status.stories.message_wording import KnownValues
-from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow, sequence_diagram_of
-from tui.status.stories.story import CausalTrace, operation_kind
-from tui.status.stories.story_playback import (
+from cluster.observe.details.key_copies import KeyCopies, key_copies
+from cluster.observe.details.key_writes import unquoted_text
+from cluster.observe.details.short_values import shortened
+from cluster.observe.stories.message_wording import KnownValues
+from cluster.observe.stories.sequence import (
+    CLIENT,
+    SequenceDiagram,
+    SequenceRow,
+    sequence_diagram_of,
+)
+from cluster.observe.stories.story import CausalTrace, operation_kind
+from cluster.observe.stories.story_playback import (
     SavedTraces,
     count_played_rows,
     earlier_period_label,
     refresh_saved_traces,
 )
-from tui.status.stories.trace_index import TraceIndex
-from tui.view.key_operation import KeyOperation
+from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.values.key_names import is_about_key, key_label
+from cluster.values.members import NodeId
+from tui.draw.cluster_diagram import Arrow
+from tui.draw.frame import CONTROL_REPLACEMENTS
+from tui.scene import Scene
 
 ARROWS_MAX: Final = 4
 _REQUEST_DELAY_US: Final = 2_000_000

@@ -15,33 +15,31 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import StageName
 from cluster.config import MS, PROFILES, SECOND, Config
-from cluster.store.ring import Ring, build_ring
+from cluster.observe.health.findings import assess_health
+from cluster.observe.health.statements import sorted_nodes
+from cluster.observe.state.assessment import Assessment, Side, assess
+from cluster.observe.state.data.coverage import most_common_ring
+from cluster.observe.state.data.hint_backlogs import pending_hints
+from cluster.observe.state.data.placement import partitions_by_node
+from cluster.observe.state.holds import held_timers, holds_timer
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
+from cluster.observe.state.nodes.forgotten import find_forget_conflict, is_rejected_link
+from cluster.observe.state.nodes.liveness import has_exited
+from cluster.observe.state.nodes.removal import will_be_removed
+from cluster.observe.state.rates import qualify_total
+from cluster.observe.state.sides import links_cut_one_way
+from cluster.observe.state.system import engine_info, nodes_not_replicating, traits_of
+from cluster.observe.view.format import counted, duration, joined, singular_or_plural, with_verb
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.model import Belief, NodeView
+from cluster.observe.wording.external_systems import reconnect_conditions_and_actions
+from cluster.protocol.store.ring import Ring, build_ring
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
 from tui.draw.panel import TextVariants
 from tui.scene import Scene
-from tui.status.health.findings import assess_health
-from tui.status.health.statements import sorted_nodes
-from tui.status.state.agreement import MemberViews, member_agreement
-from tui.status.state.assessment import Assessment, Side, assess
-from tui.status.state.coverage import (
-    most_common_ring,
-)
-from tui.status.state.forgotten import find_forget_conflict, is_rejected_link
-from tui.status.state.hint_backlogs import pending_hints
-from tui.status.state.holds import held_timers, holds_timer
-from tui.status.state.incident_accounts import incident_accounts
-from tui.status.state.liveness import has_exited
-from tui.status.state.masters import architecture_of
-from tui.status.state.placement import partitions_by_node
-from tui.status.state.rates import qualify_total
-from tui.status.state.removal import will_be_removed
-from tui.status.state.sides import links_cut_one_way
-from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
-from tui.status.text.external_systems import reconnect_conditions_and_actions
-from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
-from tui.view.memo import IdentityCache
-from tui.view.model import Belief, NodeView
 
 _SAME_DEADLINE_US: Final = 100 * MS
 _SEE_DIAGNOSIS: Final = "see the Diagnosis panel"
@@ -415,7 +413,7 @@ def _first_removal_time(scene: Scene, dead_since: dict[NodeId, int], usual: Conf
 
 def _sees_majority(scene: Scene, membership: MemberViews, observer: NodeId) -> bool:
     """Return whether a node sees a majority of the cluster, which it needs to remove other nodes
-    from its ring. The rule matches that in `cluster.membership.membership`.
+    from its ring. The rule matches that in `cluster.protocol.membership.membership`.
     """
     node = scene.view.nodes[observer]
     members = node.ring.members if node.ring is not None else ()

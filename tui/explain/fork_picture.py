@@ -13,17 +13,17 @@ from itertools import combinations
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
+from cluster.observe.details.counter_names import counter_names, explain_further_counters
+from cluster.observe.details.key_writes import unquoted_text
+from cluster.observe.details.short_values import shortened
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.view.followed_key import Fork, SeenRecord, shared_writes
+from cluster.observe.view.key_inspection import KeyInspection
+from cluster.observe.view.model import ClusterView
+from cluster.protocol.records.versions import join_contexts, node_of_actor
 from cluster.values.members import NodeId
 from cluster.values.replicas import Context
-from cluster.values.versions import join_contexts, node_of_actor
-from tui.status.details.counter_names import counter_names, explain_further_counters
-from tui.status.details.key_writes import unquoted_text
-from tui.status.details.short_values import shortened
-from tui.status.state.incident_accounts import incident_accounts
-from tui.status.state.masters import architecture_of
-from tui.view.followed_key import Fork, SeenRecord, shared_writes
-from tui.view.key_inspection import KeyInspection
-from tui.view.model import ClusterView
 
 _POINTER_US: Final = 15 * SECOND
 """Time after the end of a conflict for which the Overview still points to its picture."""

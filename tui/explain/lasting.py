@@ -10,17 +10,17 @@ from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage
 from cluster.config import SECOND
+from cluster.observe.health.advice.advice import advice_steps
+from cluster.observe.health.advice.advice_step import AdviceStep
+from cluster.observe.health.findings import assess_health
+from cluster.observe.health.verdict import FLEETING_US
+from cluster.observe.state.assessment import assess
+from cluster.observe.state.incident_accounts import IncidentAccount, unresolved_incidents
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.state.nodes.stability import instabilities, is_symptom
 from cluster.values.members import NodeId
 from tui.explain.forecast import NOW, EventForecast, upcoming_events
 from tui.scene import Scene, has_stage_pictures
-from tui.status.details.advice import advice_steps
-from tui.status.details.advice_step import AdviceStep
-from tui.status.health.findings import assess_health
-from tui.status.health.verdict import FLEETING_US
-from tui.status.state.assessment import assess
-from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
-from tui.status.state.masters import architecture_of
-from tui.status.state.stability import instabilities, is_symptom
 
 _LASTING_US: Final = 5 * SECOND
 _PLANNED_MOVES: Final = (

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from cluster.observe.stories.last_join import is_latest_change_a_join
+from cluster.observe.view.model import ClusterView
 from tui.explain.meaning import MarkKind
 from tui.explain.write_steps import Step
-from tui.status.stories.last_join import is_latest_change_a_join
-from tui.view.model import ClusterView
 
 _COPIES: Final[tuple[MarkKind, ...]] = ("followed copy", "replicas copied")
 _DETECTION: Final[tuple[MarkKind, ...]] = ("unanswered ping", "opinion", "no master")

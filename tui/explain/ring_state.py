@@ -8,17 +8,9 @@ from functools import lru_cache
 from string import digits
 from typing import Final, NamedTuple
 
-from cluster.values.members import NodeId, natural_sort_key
-from cluster.values.snapshot import RingTable
-from tui.draw.node_box import Condition
-from tui.explain.followed import highlighted_key
-from tui.scene import LABEL_WIDTH, Scene
-from tui.status.state.agreement import MemberViews, member_agreement
-from tui.status.state.assessment import assess
-from tui.status.state.coverage import most_common_ring, ring_of_split_side
-from tui.status.state.masters import architecture_of
-from tui.status.state.node_states import NodeState, node_states
-from tui.status.state.placement import (
+from cluster.observe.state.assessment import assess
+from cluster.observe.state.data.coverage import most_common_ring, ring_of_split_side
+from cluster.observe.state.data.placement import (
     PartitionLocation,
     RingDiff,
     hint_fallback_nodes,
@@ -27,10 +19,18 @@ from tui.status.state.placement import (
     owned_partitions,
     recent_ring_change,
 )
-from tui.status.state.system import engine_info
-from tui.view.format import abbreviate_names, common_prefix_length
-from tui.view.memo import IdentityCache
-from tui.view.text_width import clip, fitting_suffix, text_width
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
+from cluster.observe.state.nodes.node_states import NodeState, node_states
+from cluster.observe.state.system import engine_info
+from cluster.observe.view.format import abbreviate_names, common_prefix_length
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.text_width import clip, fitting_suffix, text_width
+from cluster.values.members import NodeId, natural_sort_key
+from cluster.values.snapshot import RingTable
+from tui.draw.node_box import Condition
+from tui.explain.followed import highlighted_key
+from tui.scene import LABEL_WIDTH, Scene
 
 _EXTERNAL_LABEL_WIDTH: Final = 10
 _MARKED_NODES_MAX: Final = 9

@@ -11,19 +11,19 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from cluster.values.members import NodeId
-from tui.status.details.key_detail import key_hash_partition_and_owners
-from tui.status.state.masters import architecture_of
-from tui.status.text.quorums import quorum_rule
-from tui.view.key_operation import (
+from cluster.observe.details.key_detail import key_hash_partition_and_owners
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.view.key_operation import (
     KeyOperation,
     MissedWrite,
     Quorums,
     StaleCause,
     format_stored_value,
 )
-from tui.view.model import ClusterView
-from tui.view.own_writes import WriteFate
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.own_writes import WriteFate
+from cluster.observe.wording.quorums import quorum_rule
+from cluster.values.members import NodeId
 
 
 def annotate_stale_read(

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.observe.details.key_copies import KeyCopies
+from cluster.observe.details.key_writes import KeyWrite, version_id_of
+from cluster.observe.state.incident_accounts import IncidentAccount, unresolved_incidents
+from cluster.observe.view.key_operation import KeyOperation, printable_text
 from tui.explain.stages import incident_unless_superseded, last_join_or_drain_at, scene_incident
 from tui.scene import Scene
-from tui.status.details.key_copies import KeyCopies
-from tui.status.details.key_writes import KeyWrite, version_id_of
-from tui.status.state.incident_accounts import IncidentAccount, unresolved_incidents
-from tui.view.key_operation import KeyOperation, printable_text
 
 _NO_TEST: Final = ("", "delay", "loss")
 """The causes of an incident in which no node stopped and no link was cut."""

@@ -20,12 +20,12 @@ from cluster.facts.node import (
     ReadRepaired,
     SiblingsKept,
 )
+from cluster.observe.stories.message_wording import ordinal
+from cluster.observe.stories.sequence import CLIENT, SequenceDiagram
+from cluster.observe.stories.sequence_row import Ending, SequenceRow
+from cluster.observe.stories.story import CausalTrace, operation_kind, operation_result
 from cluster.values.members import NodeId
 from tui.explain.meaning import MarkKind, Meaning
-from tui.status.stories.message_wording import ordinal
-from tui.status.stories.sequence import CLIENT, SequenceDiagram
-from tui.status.stories.sequence_row import Ending, SequenceRow
-from tui.status.stories.story import CausalTrace, operation_kind, operation_result
 
 _DECISIONS: Final[dict[str, MarkKind]] = {"good": "quorum", "warn": "sloppy quorum"}
 """The kind of a successful operation's decision, by its role."""

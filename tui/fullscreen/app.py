@@ -12,7 +12,7 @@ from textual.app import App
 from textual.events import Event, Key
 from textual.timer import Timer, TimerCallback
 
-from cluster.errors import ExitStatus
+from cluster.util.errors import ExitStatus
 
 MODIFIER_KEYS: Final = frozenset(
     (*MODIFIER_FUNCTIONAL_KEYS, "caps_lock", "num_lock", "scroll_lock")

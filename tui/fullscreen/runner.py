@@ -12,7 +12,7 @@ from functools import partial
 from threading import Event, Thread
 from typing import Any, Final
 
-from cluster.errors import ExitStatus
+from cluster.util.errors import ExitStatus
 from tui.fullscreen.app import FullScreenApp
 from tui.fullscreen.driver import TerminalDriver
 from tui.fullscreen.output import TerminalOutput, is_hung_up

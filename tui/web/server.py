@@ -31,11 +31,11 @@ from msgspec.structs import replace
 from textual_serve.app_service import AppService
 from textual_serve.download_manager import DownloadManager
 
-from cluster.input_limits import parse_json
+from cluster.observe.view.names import SCREEN_TITLES, TAB_DIGITS
 from cluster.runtime.child_start import start_child
 from cluster.runtime.process import kill_child
-from tui.keys import BY_ACTION
-from tui.names import SCREEN_TITLES, TAB_DIGITS
+from cluster.util.input_limits import parse_json
+from tui.keymap import BY_ACTION
 from tui.web.options import (
     PERMISSION_CONTROL,
     PERMISSION_READ,

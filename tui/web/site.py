@@ -33,9 +33,9 @@ import msgspec
 from aiohttp import WSCloseCode, web
 from aiohttp.typedefs import Middleware
 
-from cluster.errors import ExitStatus
 from cluster.runtime.exhaustion import find_exhaustion
 from cluster.runtime.system import raise_open_file_limit
+from cluster.util.errors import ExitStatus
 from tui.web.options import LOOPBACK, SiteOptions
 
 CSP_SELF: Final = "'self'"

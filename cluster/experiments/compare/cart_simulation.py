@@ -8,7 +8,7 @@ from cluster.config import SECOND, ArchitectureName
 from cluster.experiments.compare.cart_story import COMPARED_DESIGNS, Answer, CartStory, SideVisit
 from cluster.experiments.compare.schedules import FOUNDERS, plan_fault_schedule
 from cluster.experiments.compare.simulated import ComparedCluster, create_master_history
-from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, WriteResponse
+from cluster.protocol.messages import GetRequest, PutRequest, ReadResponse, Refusal, WriteResponse
 from cluster.sim.cluster import SimulatedCluster, TimedResponse
 from cluster.values.members import NodeId
 from cluster.values.replicas import Context

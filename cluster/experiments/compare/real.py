@@ -16,10 +16,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.analysis.masters import clip_spans_to_interval
-from cluster.api.client import KeyRequest
-from cluster.api.http_client import HttpApiClient, HttpApiError
 from cluster.config import SECOND, ArchitectureName, DurationUs, TimeUs
-from cluster.effects import Response
 from cluster.experiments.compare.results import (
     ArchitectureResult,
     Comparison,
@@ -58,8 +55,11 @@ from cluster.facts.observer import ProcessObserved
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.connections import NodeConnections
 from cluster.lab.lab_facts import LabError, LabFactEmitter
-from cluster.messages import GetRequest, ReadResponse
+from cluster.protocol.effects import Response
+from cluster.protocol.messages import GetRequest, ReadResponse
 from cluster.runtime import clock
+from cluster.runtime.http_api.client import KeyRequest
+from cluster.runtime.http_api.http_client import HttpApiClient, HttpApiError
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.sim.clients.keys import live_values
 from cluster.sim.faults import TimedFault

@@ -36,8 +36,8 @@ from msgspec.structs import replace
 from cluster.analysis.history import ClientOperation
 from cluster.config import MS, SECOND, TimeUs
 from cluster.experiments.compare.results import ScheduleEvent, ScheduleName
-from cluster.inputs import Request
-from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
+from cluster.protocol.inputs import Request
+from cluster.protocol.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.sim.clients.base import Nodes
 from cluster.sim.clients.keys import KeyClients, KeyOperation
 from cluster.sim.faults import TimedFault

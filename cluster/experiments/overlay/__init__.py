@@ -15,5 +15,5 @@ timers to set:
 
 Cluster nodes don't use these protocols. They know all members, because the ring, quorums and rooms
 require that. Full membership is simpler for the intended size of tens of nodes, and
-`cluster.streams.topics` computes its broadcast tree from it.
+`cluster.node.streams.topics` computes its broadcast tree from it.
 """

@@ -9,7 +9,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ObserveConfig
-from cluster.effects import DeliverToListeners
 from cluster.experiments.overlay.simulation import PEERS, OverlayRun, run_overlay_experiment
 from cluster.experiments.overlay.traces import BroadcastTrace
 from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster
@@ -24,7 +23,12 @@ from cluster.experiments.pairs.model import (
 )
 from cluster.facts.envelope import Fact
 from cluster.facts.node import PulseReported
-from cluster.inputs import PublishCommand, PublishPerSubscriberCommand, SetListenerCountCommand
+from cluster.protocol.effects import DeliverToListeners
+from cluster.protocol.inputs import (
+    PublishCommand,
+    PublishPerSubscriberCommand,
+    SetListenerCountCommand,
+)
 from cluster.sim.hosts import Host
 from cluster.values.members import NodeId
 

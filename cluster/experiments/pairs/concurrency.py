@@ -1,6 +1,6 @@
 """Models of a quiz room with an actor, channels, transactions or no synchronization.
 
-These models are separate from the cluster's rooms, which are actors (`cluster.rooms.runner`). A
+These models are separate from the cluster's rooms, which are actors (`cluster.node.rooms.runner`). A
 slide shows the source of each `heart` method.
 """
 

@@ -17,9 +17,10 @@ from cluster.config import DEMO, SECOND, Config, ObserveConfig
 from cluster.experiments.pairs.model import DesignVariant, ExperimentRun
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MemberChanged, SuspicionRaised
-from cluster.inputs import Request
-from cluster.messages import PutRequest, Refusal, RoomRequest, RoomResponse
-from cluster.rooms.process import RoomProcess
+from cluster.node.rooms.process import RoomProcess
+from cluster.protocol.inputs import Request
+from cluster.protocol.messages import PutRequest, Refusal, RoomRequest, RoomResponse
+from cluster.protocol.store.ring import partition_of
 from cluster.sim.clients.rooms import build_room_call
 from cluster.sim.cluster import (
     CONCURRENT_REQUESTS,
@@ -28,7 +29,6 @@ from cluster.sim.cluster import (
     TimedResponse,
 )
 from cluster.sim.simulator import FactWatcher, World
-from cluster.store.ring import partition_of
 from cluster.values.members import MemberState, NodeId
 from cluster.values.rooms import Durability
 

@@ -9,7 +9,6 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ArchitectureConfig, ObserveConfig
-from cluster.effects import Response
 from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
     DesignVariant,
@@ -23,8 +22,9 @@ from cluster.experiments.pairs.model import (
 )
 from cluster.facts.envelope import Fact
 from cluster.facts.node import FlowMeasured, PulseReported
-from cluster.inputs import StartPipelineCommand
-from cluster.messages import PutRequest, Refusal
+from cluster.protocol.effects import Response
+from cluster.protocol.inputs import StartPipelineCommand
+from cluster.protocol.messages import PutRequest, Refusal
 from cluster.sim.cluster import TimedResponse
 from cluster.values.members import NodeId
 from cluster.values.pipelines import FlowSpec, StageRow, StageSpec

@@ -19,8 +19,8 @@ from cluster.experiments.pairs.model import (
     check_bound,
     percent,
 )
-from cluster.messages import PutRequest
-from cluster.store.ring import Ring, build_ring, partition_of
+from cluster.protocol.messages import PutRequest
+from cluster.protocol.store.ring import Ring, build_ring, partition_of
 from cluster.values.members import NodeId
 
 KEYS: Final = 10_000
@@ -33,7 +33,7 @@ KEYS: Final = 10_000
 # variant is the `masterless` ring, which grows from five nodes to six.
 #
 # Both variants use 1,024 partitions, so that the results are close to the theoretical values. The
-# ring's load cap (`cluster.store.ring`) can move a few replicas between existing nodes. With these
+# ring's load cap (`cluster.protocol.store.ring`) can move a few replicas between existing nodes. With these
 # node names, that happens with the demo's 64 partitions but not with 1,024. The record includes the
 # count for 64 partitions.
 
@@ -206,7 +206,7 @@ MODULO: Final = ExperimentDefinition(
 # A token is a random position on a circle, and a node owns the keys between the previous token and
 # its own (Karger et al. 1997). With one token each, the largest of five arcs averages 2.28 times
 # the mean (the harmonic number H5). With 128 tokens each, the differences average out. The
-# cluster's own ring enforces balance with a load cap (`cluster.store.ring`).
+# cluster's own ring enforces balance with a load cap (`cluster.protocol.store.ring`).
 #
 # All three methods distribute the same keys. The random tokens are sampled many times, because one
 # sample isn't representative. The ring's table comes from five running nodes. It is measured with

@@ -24,8 +24,8 @@ from cluster.experiments.pairs.model import (
 )
 from cluster.facts.envelope import Fact
 from cluster.facts.node import RoomMoved
-from cluster.rooms.quiz import BEHAVIOURS, QuizBehaviour
-from cluster.rooms.quiz_state import Quiz, encode_quiz, merge_quizzes
+from cluster.node.rooms.quiz import BEHAVIOURS, QuizBehaviour
+from cluster.node.rooms.quiz_state import Quiz, encode_quiz, merge_quizzes
 from cluster.values.members import NodeId
 from cluster.values.rooms import Durability
 

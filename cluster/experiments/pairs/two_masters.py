@@ -28,7 +28,6 @@ from cluster.analysis.history import ClientOperation, RunHistory
 from cluster.analysis.masters import MasterHistory
 from cluster.analysis.measures import RunMetrics, compute_run_metrics
 from cluster.config import MS, SECOND, ArchitectureConfig, ArchitectureName
-from cluster.effects import Response
 from cluster.experiments.pairs.harness import AGREED_WITHIN_US, NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
     DesignVariant,
@@ -40,7 +39,8 @@ from cluster.experiments.pairs.model import (
     in_seconds,
     percent,
 )
-from cluster.messages import GetRequest, PutRequest, Refusal, WriteResponse
+from cluster.protocol.effects import Response
+from cluster.protocol.messages import GetRequest, PutRequest, Refusal, WriteResponse
 from cluster.sim.cluster import RESPONSE_TIMEOUT_US
 from cluster.values.members import NodeId
 

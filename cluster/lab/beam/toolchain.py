@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cluster.input_limits import METADATA_FILE_BYTES_MAX
-from cluster.text_files import read_text
+from cluster.util.input_limits import METADATA_FILE_BYTES_MAX
+from cluster.util.text_files import read_text
 
 PIN_FILES: Final = ("mise.toml", ".mise.toml", ".tool-versions")
 """The files that pin versions, in their order of precedence within one directory."""

@@ -11,8 +11,8 @@ import socket
 from functools import lru_cache
 from typing import Final, Literal
 
-from cluster.errors import ClassifiedError
 from cluster.runtime.exhaustion import ADVICE
+from cluster.util.errors import ClassifiedError
 from cluster.values.members import Address
 
 PORT_MAX: Final = 65_535

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final, Protocol
 
-from cluster.effects import Response
 from cluster.facts.node import DropReason
-from cluster.inputs import Input, RequestId, RequestReceived, RequestRefused
-from cluster.messages import (
+from cluster.protocol.effects import Response
+from cluster.protocol.inputs import Input, RequestId, RequestReceived, RequestRefused
+from cluster.protocol.messages import (
     ClientAnswer,
     ClientCall,
     Compound,
@@ -18,13 +18,9 @@ from cluster.messages import (
     RoomResponse,
     WriteResponse,
 )
+from cluster.protocol.wire import MalformedMessageError, decode, recover_valid_calls
 from cluster.runtime.network.stream import FramedStream
 from cluster.values.members import NodeId
-from cluster.wire import (
-    MalformedMessageError,
-    decode,
-    recover_valid_calls,
-)
 
 CALLS_OPEN_MAX: Final = 1_024
 

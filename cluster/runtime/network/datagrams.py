@@ -7,11 +7,9 @@ import socket
 from typing import TYPE_CHECKING, Protocol, cast
 
 from cluster.config import PACKET_BYTES_MAX
-from cluster.inputs import PacketReceived
-from cluster.messages import (
-    Packet,
-    Ping,
-)
+from cluster.protocol.inputs import PacketReceived
+from cluster.protocol.messages import Packet, Ping
+from cluster.protocol.wire import DATAGRAM_MARK, MalformedMessageError, SealError, decode, encode
 from cluster.runtime.network.addresses import (
     HostAndPort,
     format_address,
@@ -32,16 +30,9 @@ from cluster.runtime.network.receivers import (
 from cluster.runtime.network.sent_bytes import SentByteCounters
 from cluster.runtime.network.wildcard_udp import WildcardUdpSocket
 from cluster.values.members import NOBODY, Address, NodeId
-from cluster.wire import (
-    DATAGRAM_MARK,
-    MalformedMessageError,
-    SealError,
-    decode,
-    encode,
-)
 
 if TYPE_CHECKING:
-    from cluster.encryption import Keyring  # Importing it adds 30 ms to startup.
+    from cluster.runtime.encryption import Keyring  # Importing it adds 30 ms to startup.
 
 
 class DatagramReceiver(PacketReceiver, Protocol):

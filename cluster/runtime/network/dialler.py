@@ -8,16 +8,13 @@ from contextlib import suppress
 from typing import Final
 
 from cluster.facts.node import DropReason
+from cluster.protocol.wire import MalformedMessageError, decode
 from cluster.runtime import clock
 from cluster.runtime.network.addresses import parse_address
 from cluster.runtime.network.faults import TransportFaults
 from cluster.runtime.network.peer_link import PeerLink
 from cluster.runtime.network.stream import FramedStream, FrameReader
 from cluster.values.members import Address, NodeId
-from cluster.wire import (
-    MalformedMessageError,
-    decode,
-)
 
 DIAL_TIMEOUT_S: Final = 1.0
 HANDSHAKE_TIMEOUT_S: Final = 3.0

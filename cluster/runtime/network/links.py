@@ -25,13 +25,9 @@ from msgspec.structs import replace
 
 from cluster.config import CLIENT_FRAME_BYTES_MAX, SECOND
 from cluster.facts.node import DropReason
-from cluster.inputs import PacketReceived
-from cluster.messages import (
-    ClientCall,
-    Hello,
-    Packet,
-    PushPull,
-)
+from cluster.protocol.inputs import PacketReceived
+from cluster.protocol.messages import ClientCall, Hello, Packet, PushPull
+from cluster.protocol.wire import MalformedMessageError, decode, encode_frame
 from cluster.runtime import clock
 from cluster.runtime.logger import LOG
 from cluster.runtime.network.addresses import parse_address
@@ -50,14 +46,9 @@ from cluster.runtime.network.sent_bytes import SentByteCounters
 from cluster.runtime.network.stream import FramedStream, FrameReader
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.members import NOBODY, Address, NodeId
-from cluster.wire import (
-    MalformedMessageError,
-    decode,
-    encode_frame,
-)
 
 if TYPE_CHECKING:
-    from cluster.encryption import Keyring  # Importing it adds 30 ms to startup.
+    from cluster.runtime.encryption import Keyring  # Importing it adds 30 ms to startup.
 
 DIAL_AGAIN_US: Final = 100_000
 """Delay before redialling after a failure, so that each send doesn't cause its own attempt."""

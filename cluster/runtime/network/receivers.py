@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, Protocol, Self
 
 from cluster.facts.node import DropReason
-from cluster.inputs import PacketReceived
+from cluster.protocol.inputs import PacketReceived
 
 
 class MessageWithCode(str):

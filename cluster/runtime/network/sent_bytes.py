@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, cast
 
-from cluster.messages import (
+from cluster.protocol.messages import (
     KINDS,
     ClientAnswer,
     Compound,
@@ -15,11 +15,7 @@ from cluster.messages import (
     ReplicaWrite,
     ReplicaWritten,
 )
-from cluster.wire import (
-    COMPOUND_BYTES_MAX,
-    encode_batch_frame,
-    encode_frame,
-)
+from cluster.protocol.wire import COMPOUND_BYTES_MAX, encode_batch_frame, encode_frame
 
 COMPOUNDED: Final = frozenset(
     {ReplicaWrite, ReplicaWritten, ReplicaRead, ReplicaValue, ClientAnswer}

@@ -10,9 +10,8 @@ from typing import TYPE_CHECKING, Final, Protocol, cast
 
 from cluster.config import CLIENT_FRAME_BYTES_MAX
 from cluster.facts.node import DropReason
-from cluster.messages import (
-    Packet,
-)
+from cluster.protocol.messages import Packet
+from cluster.protocol.wire import GREETING, Deframer, MalformedMessageError, SealError, encode_frame
 from cluster.runtime import clock
 from cluster.runtime.network.addresses import format_address
 from cluster.runtime.network.misdirected import is_http_client
@@ -28,18 +27,11 @@ from cluster.runtime.network.tcp_socket import (
     read_send_queue,
 )
 from cluster.values.members import NOBODY
-from cluster.wire import (
-    GREETING,
-    Deframer,
-    MalformedMessageError,
-    SealError,
-    encode_frame,
-)
 
 if TYPE_CHECKING:
-    from cluster.encryption import (
-        Keyring,  # Importing it adds 30 ms to startup.
-        StreamCipher,  # Importing it adds 30 ms to startup.
+    from cluster.runtime.encryption import (  # Importing it adds 30 ms to startup.
+        Keyring,
+        StreamCipher,
     )
 
 

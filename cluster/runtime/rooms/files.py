@@ -10,17 +10,17 @@ from pathlib import Path
 from traceback import extract_tb
 from typing import Any, Final, Literal
 
-from cluster.errors import ClassifiedError
-from cluster.input_limits import InputLimitError, read_file
-from cluster.rooms.json_room import (
+from cluster.node.rooms.json_room import (
     CallbackRunner,
     CallbackTimeoutError,
     JsonBehaviour,
     JsonRoom,
     error_message,
 )
-from cluster.rooms.quiz import BEHAVIOURS
-from cluster.text_files import NotUtf8Error, decode_text
+from cluster.node.rooms.quiz import BEHAVIOURS
+from cluster.util.errors import ClassifiedError
+from cluster.util.input_limits import InputLimitError, read_file
+from cluster.util.text_files import NotUtf8Error, decode_text
 
 SOURCE_BYTES_MAX: Final = 16 * 1_048_576
 

@@ -21,9 +21,9 @@ from time import monotonic
 from typing import Final
 
 import cluster
-from cluster.errors import ClassifiedError
 from cluster.runtime.logger import LOG
 from cluster.runtime.rooms.worker import FRAME_HEADER
+from cluster.util.errors import ClassifiedError
 from cluster.values.room_jobs import RESULT_BYTES_MAX, escape_unprintable
 
 GUARD_CODE: Final = "import os; os.read(0, 1); os.killpg(0, 9)"

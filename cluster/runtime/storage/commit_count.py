@@ -1,4 +1,4 @@
-"""The commit count by which peers compare the copies of a data directory (`cluster.membership.disks`).
+"""The commit count by which peers compare the copies of a data directory (`cluster.protocol.membership.disks`).
 
 The count is LMDB's transaction number, minus the commits of the starts that no peer admitted. Before
 the first such commit of a start, the identity file records the count, which then stays fixed. The

@@ -26,11 +26,11 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
-from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
 from cluster.runtime.private_files import FILE_MODE
 from cluster.runtime.storage.datadir import DATA_FILE, STAMP_FILE, replace_file, temporary_path
 from cluster.runtime.system import birth_time_ns
-from cluster.undecodable import UNDECODABLE
+from cluster.util.input_limits import METADATA_FILE_BYTES_MAX, read_file
+from cluster.util.undecodable import UNDECODABLE
 
 
 class _Stamp(Struct, frozen=True):

@@ -17,9 +17,9 @@ from zlib import crc32
 import msgspec
 from msgspec import Struct
 
-from cluster.undecodable import UNDECODABLE
+from cluster.protocol.records.versions import POSITION_BYTES, Record, scan_position
+from cluster.util.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
-from cluster.values.versions import POSITION_BYTES, Record, scan_position
 
 Table = dict[bytes, bytes | None]
 """Pending writes to one table, by database key. A value of None deletes the key."""

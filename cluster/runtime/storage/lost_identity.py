@@ -20,7 +20,9 @@ from typing import Final, NamedTuple
 
 import lmdb
 
-from cluster.node import SAVED_STATE, SavedState, decode_saved_state
+from cluster.node.node import SAVED_STATE, SavedState, decode_saved_state
+from cluster.protocol.records.versions import node_of_actor
+from cluster.protocol.store.ring import partition_of
 from cluster.runtime.options import PARTITIONS_MAX
 from cluster.runtime.storage.data_file import (
     classify_lmdb_error,
@@ -29,8 +31,6 @@ from cluster.runtime.storage.data_file import (
 )
 from cluster.runtime.storage.datadir import DATA_FILE, IDENTITY_FILE, NodeIdentity, StoreError
 from cluster.runtime.storage.layout import decode_record, meta_key, strip_checksum
-from cluster.store.ring import partition_of
-from cluster.values.versions import node_of_actor
 
 _PARTITION_COUNTS: Final = tuple(1 << power for power in range(PARTITIONS_MAX.bit_length()))
 _NO_STATE: Final = SavedState(claims=(), ring=(), complete=())

@@ -19,8 +19,8 @@ from msgspec import Struct
 
 from cluster.analysis.history import ClientOperation, OperationLog
 from cluster.config import MS, SECOND, DurationUs, TimeUs
-from cluster.effects import Response
-from cluster.inputs import Request
+from cluster.protocol.effects import Response
+from cluster.protocol.inputs import Request
 from cluster.sim.simulator import RandomStreams
 from cluster.values.members import NodeId
 

@@ -12,9 +12,9 @@ from msgspec import field
 from cluster.analysis.exports import JepsenEnd, JepsenOp, OpInterval, build_jepsen_history
 from cluster.analysis.history import OperationKind, OperationLog, decode_value
 from cluster.config import SECOND, TimeUs
-from cluster.effects import Response
-from cluster.inputs import Request
-from cluster.messages import (
+from cluster.protocol.effects import Response
+from cluster.protocol.inputs import Request
+from cluster.protocol.messages import (
     DeleteRequest,
     GetRequest,
     PutRequest,
@@ -23,15 +23,15 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
+from cluster.protocol.records.crdt import CounterAdd, SetAdd, SetRemove
+from cluster.protocol.records.typed_records import type_and_value
+from cluster.protocol.records.versions import EMPTY, Versions
+from cluster.protocol.store.conditions import CHANGED
+from cluster.protocol.store.reads import NOT_KNOWN
 from cluster.sim.clients.base import Clients, Nodes, RetryableOperation, SeededNodes
 from cluster.sim.options import SimOptions
-from cluster.store.conditions import CHANGED
-from cluster.store.reads import NOT_KNOWN
-from cluster.values.crdt import CounterAdd, SetAdd, SetRemove
 from cluster.values.members import NodeId
 from cluster.values.replicas import Context
-from cluster.values.typed_records import type_and_value
-from cluster.values.versions import EMPTY, Versions
 
 UPDATES: Final[frozenset[OperationKind]] = frozenset({"count", "add", "remove"})
 """Operations on counters and sets, which are not idempotent."""

@@ -11,20 +11,20 @@ from collections.abc import Callable, Coroutine, Generator
 from random import Random
 from typing import Any, Final, cast
 
-from cluster.api.http import ServedNode
-from cluster.api.routes_kv import encode_context_header
 from cluster.client import operations
 from cluster.client.errors import ClientError
 from cluster.client.failover import Failover, Operation, SendAttempt
 from cluster.client.protocol import HttpReply, TransportError
 from cluster.config import SECOND, Config
-from cluster.effects import Response
-from cluster.inputs import Request
-from cluster.messages import DeleteRequest, GetRequest, PutRequest, UpdateRequest
+from cluster.protocol.effects import Response
+from cluster.protocol.inputs import Request
+from cluster.protocol.messages import DeleteRequest, GetRequest, PutRequest, UpdateRequest
+from cluster.protocol.records.crdt import CounterAdd, SetAdd, SetRemove
+from cluster.runtime.http_api.http import ServedNode
+from cluster.runtime.http_api.routes_kv import encode_context_header
 from cluster.sim.clients.base import NoResponse
 from cluster.sim.clients.keys import KeyClients, KeyOperation
 from cluster.sim.http_routes import serve
-from cluster.values.crdt import CounterAdd, SetAdd, SetRemove
 
 ADDRESSES_MAX: Final = 4
 """Number of nodes that a client knows for each operation."""

@@ -20,10 +20,11 @@ from cluster.config import (
     MS,
     SECOND,
 )
-from cluster.effects import Response
 from cluster.facts.observer import RoomCounted
-from cluster.inputs import Request
-from cluster.messages import (
+from cluster.node.rooms import quiz as short
+from cluster.protocol.effects import Response
+from cluster.protocol.inputs import Request
+from cluster.protocol.messages import (
     GetRequest,
     PutRequest,
     Refusal,
@@ -31,7 +32,6 @@ from cluster.messages import (
     RoomResponse,
     WriteResponse,
 )
-from cluster.rooms import quiz as short
 from cluster.sim.clients.base import NoResponse
 from cluster.sim.clients.keys import KeyClients, KeyOperation
 from cluster.sim.simulator import World

@@ -13,8 +13,8 @@ from random import Random
 from typing import Final
 
 from cluster.config import MS
-from cluster.inputs import Request
-from cluster.messages import DeleteRequest, GetRequest, Precondition, PutRequest
+from cluster.protocol.inputs import Request
+from cluster.protocol.messages import DeleteRequest, GetRequest, Precondition, PutRequest
 from cluster.sim.clients.keys import KeyClients, KeyOperation
 from cluster.sim.simulator import RandomStreams
 

@@ -17,11 +17,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import RECEIPTS_MAX, SECOND, DurationUs
-from cluster.effects import Response
-from cluster.messages import RoomRequest, RoomResponse, UpdateRequest, WriteResponse
-from cluster.sim.clients.rooms import build_room_call
-from cluster.sim.simulator import World
-from cluster.values.crdt import (
+from cluster.protocol.effects import Response
+from cluster.protocol.messages import RoomRequest, RoomResponse, UpdateRequest, WriteResponse
+from cluster.protocol.records.crdt import (
     CounterAdd,
     LwwSet,
     MapRemove,
@@ -31,7 +29,9 @@ from cluster.values.crdt import (
     SetRemove,
     Update,
 )
-from cluster.values.receipts import derive_write_id
+from cluster.protocol.records.receipts import derive_write_id
+from cluster.sim.clients.rooms import build_room_call
+from cluster.sim.simulator import World
 from cluster.values.rooms import Token
 
 RepeatKind = Literal[

@@ -11,9 +11,9 @@ from random import Random
 from typing import Any, Final, Literal, Protocol
 
 from cluster.config import SECOND
-from cluster.effects import Response
-from cluster.messages import Refusal, RoomRequest, RoomResponse
-from cluster.rooms.quiz import CHOICES_MAX
+from cluster.node.rooms.quiz import CHOICES_MAX
+from cluster.protocol.effects import Response
+from cluster.protocol.messages import Refusal, RoomRequest, RoomResponse
 from cluster.sim.clients.base import Clients, RetryableOperation
 from cluster.sim.options import RoomWorkload, SimulatedRoom
 from cluster.sim.simulator import World

@@ -7,24 +7,24 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
+from cluster.client.demo_key.writer import WriterOrder
 from cluster.client.results import ListGap
 from cluster.config import (
     ArchitectureName,
     ProfileName,
     dashboard_partitions,
 )
-from cluster.demo_key.writer import WriterOrder
 from cluster.facts.envelope import Fact
+from cluster.protocol.records.versions import Versions
 from cluster.sim.interactive.manual_requests import (
     ManualRequest,
     ReplicaQuery,
     RequestResult,
 )
 from cluster.sim.options import FaultProfile
+from cluster.sim.stepping.steps import StepCommand, StepState
 from cluster.values.fault_actions import FaultRequest
 from cluster.values.members import NodeId
-from cluster.values.steps import StepCommand, StepState
-from cluster.values.versions import Versions
 
 
 class Setup(Struct, frozen=True, tag="setup"):

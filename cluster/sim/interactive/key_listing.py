@@ -11,14 +11,14 @@ from typing import cast
 
 from msgspec.structs import replace
 
-from cluster.api.http import ServedNode
 from cluster.client.errors import RequestError
 from cluster.client.failover import SendAttempt
 from cluster.client.listing import KeyScan
 from cluster.client.protocol import HttpReply, TransportError
 from cluster.client.results import KeyList, ListGap
-from cluster.inputs import KeyCoverageQuery, KeyPageQuery
-from cluster.node import Node
+from cluster.node.node import Node
+from cluster.protocol.inputs import KeyCoverageQuery, KeyPageQuery
+from cluster.runtime.http_api.http import ServedNode
 from cluster.sim.disk import Disk
 from cluster.sim.http_routes import serve_without_event_loop
 from cluster.sim.interactive.commands import KeyListStatus

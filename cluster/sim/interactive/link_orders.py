@@ -14,7 +14,7 @@ from typing import Final
 
 import msgspec
 
-from cluster.demo_key.writer import WriterOrder
+from cluster.client.demo_key.writer import WriterOrder
 
 ORDER_VERBS: Final = ("writer", "timers")
 _SYNTAX: Final = re.compile(

@@ -8,8 +8,8 @@ from typing import Final, cast
 from cluster.config import (
     MS,
 )
-from cluster.inputs import DrainCommand
-from cluster.messages import Refusal
+from cluster.protocol.inputs import DrainCommand
+from cluster.protocol.messages import Refusal
 from cluster.sim.faults import FaultEpisodeInjector, TimedFault
 from cluster.sim.interactive.commands import RejectionCode
 from cluster.sim.simulator import World

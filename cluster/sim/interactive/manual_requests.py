@@ -12,10 +12,10 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from cluster.config import SECOND
-from cluster.effects import Response
 from cluster.facts.envelope import Fact, FactId
 from cluster.facts.node import MessageReceived, MessageSent, OperationStarted
-from cluster.messages import (
+from cluster.protocol.effects import Response
+from cluster.protocol.messages import (
     GetRequest,
     PutRequest,
     ReadResponse,
@@ -23,15 +23,15 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
+from cluster.protocol.records.crdt import CounterAdd
+from cluster.protocol.records.receipts import derive_write_id
+from cluster.protocol.records.versions import Versions
+from cluster.protocol.store.ring import partition_of
 from cluster.sim.simulator import World
 from cluster.sim.stepping.focus import UserRequest
 from cluster.sim.stepping.stepper import Stepper
-from cluster.store.ring import partition_of
-from cluster.values.crdt import CounterAdd
 from cluster.values.key_names import format_key, name_of_key
 from cluster.values.members import NodeId
-from cluster.values.receipts import derive_write_id
-from cluster.values.versions import Versions
 
 TIMEOUT_US: Final = 12 * SECOND
 """Time until a request is abandoned. It covers a read and a write that both reach a node's deadline."""

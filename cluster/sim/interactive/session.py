@@ -19,6 +19,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.analysis.node_clocks import to_local_time
+from cluster.client.demo_key.writer import WriterOrder
 from cluster.config import (
     DEMO,
     LAN,
@@ -32,8 +33,6 @@ from cluster.config import (
     ProfileName,
     RingConfig,
 )
-from cluster.demo_key.writer import WriterOrder
-from cluster.effects import Response
 from cluster.facts.envelope import Fact
 from cluster.facts.node import (
     FaultHealed,
@@ -44,8 +43,9 @@ from cluster.facts.node import (
     PulseReported,
 )
 from cluster.facts.observer import ProcessObserved, WatchSampled
-from cluster.inputs import SnapshotQuery
-from cluster.node import SAVED_STATE, SavedState
+from cluster.node.node import SAVED_STATE, SavedState
+from cluster.protocol.effects import Response
+from cluster.protocol.inputs import SnapshotQuery
 from cluster.sim.clients.quiz import QuizClients
 from cluster.sim.faults import FaultEpisodeInjector, node_names
 from cluster.sim.interactive.commands import (
@@ -76,11 +76,11 @@ from cluster.sim.schedules import generate_faults
 from cluster.sim.simulator import EPOCH_US, FAULT_SOURCE, START, World
 from cluster.sim.stepping.gate import ActionSummary, StepRefusedError
 from cluster.sim.stepping.stepper import NODES_MAX, Stepper
+from cluster.sim.stepping.steps import StepCommand
 from cluster.sim.stepping.undo import UndoCheckpoints
 from cluster.values.fault_actions import FaultAction, Toggle, requested_fault
 from cluster.values.faults import LastingFault
 from cluster.values.members import Claim, MemberState, NodeId
-from cluster.values.steps import StepCommand
 
 STILL_REWINDING: Final = "a rewind is in progress; wait until it finishes"
 """The rejection message for a fault or a step that is requested while a rewind is in progress."""

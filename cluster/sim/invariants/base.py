@@ -16,16 +16,16 @@ from typing import Final, Literal, Protocol
 from msgspec import Struct
 
 from cluster.config import MS, SECOND, TimeUs
-from cluster.effects import Persist
 from cluster.facts.envelope import Fact
-from cluster.messages import ReadResponse, WriteResponse
+from cluster.protocol.effects import Persist
+from cluster.protocol.messages import ReadResponse, WriteResponse
+from cluster.protocol.records.versions import Versions
 from cluster.sim.clients.keys import KeyClients, KeyOperation, KeyOperationLog
 from cluster.sim.faults import TimedFault
 from cluster.sim.hosts import Host
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
 from cluster.values.replicas import Context
-from cluster.values.versions import Versions
 
 
 class SimConfig(Struct, frozen=True):

@@ -9,9 +9,9 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.config import SECOND
-from cluster.effects import Halt
 from cluster.facts.envelope import Fact
 from cluster.facts.observer import ProcessObserved
+from cluster.protocol.effects import Halt
 from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import Invariant, InvariantBrokenError
 from cluster.sim.simulator import EPOCH_US

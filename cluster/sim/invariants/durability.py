@@ -7,10 +7,12 @@ from typing import Final
 from cluster.analysis.history import RunHistory, decode_value
 from cluster.analysis.measures import RunMetrics, compute_run_metrics
 from cluster.config import SECOND
-from cluster.effects import DropRecord, Persist, PutRecord
 from cluster.facts.envelope import Fact
 from cluster.facts.node import RingChanged
-from cluster.messages import ReadResponse
+from cluster.protocol.effects import DropRecord, Persist, PutRecord
+from cluster.protocol.messages import ReadResponse
+from cluster.protocol.records.versions import Sibling, Versions
+from cluster.protocol.store.ring import partition_of
 from cluster.sim.clients.keys import KeyClients, KeyOperation, live_values
 from cluster.sim.hosts import Host
 from cluster.sim.invariants.base import (
@@ -19,9 +21,7 @@ from cluster.sim.invariants.base import (
     InvariantContext,
     context_covers,
 )
-from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
-from cluster.values.versions import Sibling, Versions
 
 
 class SafeDeletionInvariant(Invariant):

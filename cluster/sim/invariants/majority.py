@@ -12,15 +12,15 @@ from typing import Final
 from cluster.analysis.linearizability.check import check_linearizable, with_final_reads
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MasterChosen, TermBegan
-from cluster.inputs import Request
-from cluster.messages import GetRequest, PutRequest
+from cluster.protocol.inputs import Request
+from cluster.protocol.messages import GetRequest, PutRequest
+from cluster.protocol.records.versions import Versions
 from cluster.sim.clients.base import SeededNodes
 from cluster.sim.clients.keys import CLIENT_TIMEOUT_US, KeyClients, live_values
 from cluster.sim.clients.races import start_races
 from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext
 from cluster.sim.options import SimOptions
 from cluster.values.members import NodeId
-from cluster.values.versions import Versions
 
 READ_SHARE: Final = 0.5
 

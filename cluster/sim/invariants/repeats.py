@@ -10,9 +10,12 @@ import json
 from typing import Final
 
 from cluster.config import RECEIPTS_MAX, SECOND
-from cluster.effects import Response
-from cluster.inputs import Request
-from cluster.messages import GetRequest, ReadResponse, Refusal, RoomResponse, WriteResponse
+from cluster.protocol.effects import Response
+from cluster.protocol.inputs import Request
+from cluster.protocol.messages import GetRequest, ReadResponse, Refusal, RoomResponse, WriteResponse
+from cluster.protocol.records.crdt import CrdtJsonValue
+from cluster.protocol.records.typed_records import type_and_value
+from cluster.protocol.records.versions import Versions
 from cluster.sim.clients.repeats import (
     ELEMENT,
     INCREMENT,
@@ -29,9 +32,6 @@ from cluster.sim.invariants.base import (
     InvariantContext,
     context_covers,
 )
-from cluster.values.crdt import CrdtJsonValue
-from cluster.values.typed_records import type_and_value
-from cluster.values.versions import Versions
 
 REPEATS_PER_SECOND: Final = 2
 

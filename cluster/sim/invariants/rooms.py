@@ -14,14 +14,14 @@ from msgspec import Meta, Struct
 
 from cluster.analysis.history import OperationLog
 from cluster.config import MS, SECOND, TimeUs
-from cluster.effects import ClusterRooms, Response
 from cluster.facts.envelope import Fact
 from cluster.facts.node import NameClaimed, NameWon, RoomStarted, SupervisorEscalated
-from cluster.inputs import RoomsQuery
-from cluster.messages import RoomRequest, RoomResponse
-from cluster.node import Node
-from cluster.rooms.process import RoomProcess
-from cluster.rooms.quiz import CLOSE
+from cluster.node.node import Node
+from cluster.node.rooms.process import RoomProcess
+from cluster.node.rooms.quiz import CLOSE
+from cluster.protocol.effects import ClusterRooms, Response
+from cluster.protocol.inputs import RoomsQuery
+from cluster.protocol.messages import RoomRequest, RoomResponse
 from cluster.sim.clients.rooms import RoomClients, RoomOperation
 from cluster.sim.invariants.base import InvariantBrokenError, SimConfig
 from cluster.sim.options import SimOptions, SimulatedRoom

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.messages import ReadResponse
+from cluster.protocol.messages import ReadResponse
+from cluster.protocol.records.crdt import TYPE_OF, CounterAdd, CrdtJsonValue, SetAdd
+from cluster.protocol.records.typed_records import type_and_value
+from cluster.protocol.records.versions import Versions
 from cluster.sim.clients.keys import KeyOperation
 from cluster.sim.invariants.base import (
     Invariant,
@@ -12,9 +15,6 @@ from cluster.sim.invariants.base import (
     InvariantContext,
     context_covers,
 )
-from cluster.values.crdt import TYPE_OF, CounterAdd, CrdtJsonValue, SetAdd
-from cluster.values.typed_records import type_and_value
-from cluster.values.versions import Versions
 
 COUNTER: Final = TYPE_OF[CounterAdd]
 SET: Final = TYPE_OF[SetAdd]

@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 from typing import Final
 
-from cluster import messages as m
+from cluster.protocol import messages as m
+from cluster.protocol.records.typed_records import type_and_value
+from cluster.protocol.records.versions import Versions, live_siblings, node_of_actor
+from cluster.sim.stepping.steps import MessageKind
 from cluster.values.key_names import format_key, name_of_key
 from cluster.values.members import MemberState
-from cluster.values.steps import MessageKind
-from cluster.values.typed_records import type_and_value
-from cluster.values.versions import Versions, live_siblings, node_of_actor
 
 _KINDS: Final[dict[type, MessageKind]] = {
     m.Forward: "forward", m.Relay: "forward", m.Forwarded: "result", m.Relayed: "result",

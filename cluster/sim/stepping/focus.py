@@ -6,9 +6,17 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from cluster.masters.replication import write_stamp_of
-from cluster.messages import GetRequest, Ping, ReadResponse, WriteResponse
-from cluster.node import Node
+from cluster.node.masters.replication import write_stamp_of
+from cluster.node.node import Node
+from cluster.protocol.messages import GetRequest, Ping, ReadResponse, WriteResponse
+from cluster.protocol.records.versions import (
+    EMPTY,
+    Versions,
+    contains_or_supersedes,
+    was_ever_written,
+)
+from cluster.protocol.store.operations import Operation
+from cluster.protocol.store.ring import Ring, partition_of
 from cluster.sim.hosts import Host
 from cluster.sim.network import RESPONSE_TIMEOUT_US
 from cluster.sim.simulator import World
@@ -20,11 +28,8 @@ from cluster.sim.stepping.contents import (
     summarize_message,
 )
 from cluster.sim.stepping.gate import MessageGate, SentMessage
-from cluster.store.operations import Operation
-from cluster.store.ring import Ring, partition_of
+from cluster.sim.stepping.steps import CLIENT, StepReplica, StepTimer
 from cluster.values.members import SUSPECT, NodeId
-from cluster.values.steps import CLIENT, StepReplica, StepTimer
-from cluster.values.versions import EMPTY, Versions, contains_or_supersedes, was_ever_written
 
 _PROBE_TIMERS = {
     "ping": ("ping timeout", "asks other nodes to ping {target}"),

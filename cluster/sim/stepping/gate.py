@@ -18,14 +18,14 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.effects import Response
-from cluster.inputs import LinkClosed, PacketReceived, Request
-from cluster.messages import GetRequest
+from cluster.protocol.effects import Response
+from cluster.protocol.inputs import LinkClosed, PacketReceived, Request
+from cluster.protocol.messages import GetRequest
 from cluster.sim.hosts import Host
 from cluster.sim.network import RESPONSE_TIMEOUT_US
 from cluster.sim.simulator import Action, ResponseCallback, World
 from cluster.sim.stepping.contents import message_key, message_kind, message_label
-from cluster.values.steps import ANY, CLIENT, RESPONSE_KINDS, Fate, MessageKind, StepCommand
+from cluster.sim.stepping.steps import ANY, CLIENT, RESPONSE_KINDS, Fate, MessageKind, StepCommand
 
 NONE_WAITS: Final = "no message is waiting"
 RULES_MAX: Final = 256

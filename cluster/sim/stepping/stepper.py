@@ -14,6 +14,7 @@ from typing import Final
 from cluster.config import MS
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MemberChanged
+from cluster.protocol.records.versions import EMPTY, Versions, same_versions
 from cluster.sim.simulator import World
 from cluster.sim.stepping.contents import format_state, format_values, message_fields
 from cluster.sim.stepping.explanation import StepEvents, explain_step
@@ -25,9 +26,7 @@ from cluster.sim.stepping.gate import (
     SentMessage,
     StepRefusedError,
 )
-from cluster.values.faults import DELAY_MS_MAX
-from cluster.values.key_names import name_of_key
-from cluster.values.steps import (
+from cluster.sim.stepping.steps import (
     ANY,
     CLIENT,
     MESSAGE_VERBS,
@@ -36,7 +35,8 @@ from cluster.values.steps import (
     StepNote,
     StepState,
 )
-from cluster.values.versions import EMPTY, Versions, same_versions
+from cluster.values.faults import DELAY_MS_MAX
+from cluster.values.key_names import name_of_key
 
 NODES_MAX: Final = 20
 """Largest cluster that step mode accepts. The cost of undo grows with the number of nodes."""

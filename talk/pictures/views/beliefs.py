@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.view.glyphs import SETS
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.large.tiles import paint_tile, supports_half_blocks
-from tui.status.state.incident_accounts import incident_accounts
 
 _FILLS: Final = {
     "alive": "good.bg",

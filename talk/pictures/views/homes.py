@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.store.ring import rendezvous_score_percent
+from cluster.protocol.store.ring import rendezvous_score_percent
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from talk.deck.vocabulary import WHEEL_SLICES_MAX

@@ -8,8 +8,12 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.observe.stories.process_rows import message_row, note_row
+from cluster.observe.stories.sequence import SequenceDiagram, SequenceRow
+from cluster.observe.view.application import TrackedMessage
+from cluster.observe.view.format import counted
 from cluster.values.members import NodeId
-from cluster.values.process_messages import ProcessMessage
+from cluster.values.observer.process_messages import ProcessMessage
 from talk.pictures.bars import Bar
 from talk.pictures.views.sequence import ROOMY_HEIGHT, paint_large_sequence
 from tui.draw.big_font import render_large_text
@@ -18,10 +22,6 @@ from tui.draw.panel import Box
 from tui.scene import Scene
 from tui.screens.large.tiles import paint_tile, supports_half_blocks
 from tui.screens.large.walls import paint_healed_wall, paint_wall
-from tui.status.stories.process_rows import message_row, note_row
-from tui.status.stories.sequence import SequenceDiagram, SequenceRow
-from tui.view.application import TrackedMessage
-from tui.view.format import counted
 
 _CARD_ROWS: Final = 18
 

@@ -11,7 +11,7 @@ import msgspec
 from aiohttp import ClientError, ClientSession, ClientWebSocketResponse, WSMsgType
 from aiohttp.client_exceptions import ClientConnectorError, WSServerHandshakeError
 
-from cluster.undecodable import UNDECODABLE
+from cluster.util.undecodable import UNDECODABLE
 from talk.presenter.model import PresenterKeyPress, StageMessage
 from talk.presenter.server import PresenterViewError
 from talk.stage.commands import PresenterCommand

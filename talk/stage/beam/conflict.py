@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from cluster.facts.envelope import Payload
 from cluster.facts.observer import MessagesObserved
 from cluster.values.members import NodeId
-from cluster.values.process_messages import ProcessMessage, ProcessRef
+from cluster.values.observer.process_messages import ProcessMessage, ProcessRef
 from talk.pictures.views.name_conflict import NameConflict, ends_duplicate
 
 

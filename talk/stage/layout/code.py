@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.view.text_width import text_width
 from talk.deck.advice import Advice
 from talk.deck.model import Block, line_text
 from talk.pictures.code import highlight_syntax
@@ -18,8 +19,7 @@ from talk.stage.layout.lines import (
     wrap,
 )
 from tui.draw.frame import CellStyle
-from tui.screens.panels.wrapping import SpanCursor
-from tui.view.text_width import text_width
+from tui.draw.wrapping import SpanCursor
 
 BACKGROUND: Final = "sheet.bg"
 HIGHLIGHT_BACKGROUND: Final = "track"

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from cluster.observe.view.text_width import text_width
 from talk.deck.model import Style, StyledRun
 from tui.draw.frame import CellStyle, Frame, NextRow, intern_style
-from tui.screens.panels.wrapping import wrap_words
-from tui.view.text_width import text_width
+from tui.draw.wrapping import wrap_words
 
 
 class Span(NamedTuple):

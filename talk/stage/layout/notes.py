@@ -6,13 +6,13 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.observe.view.text_width import text_width
 from talk.deck.notes import passage_after, passages, step_count
 from talk.stage.layout.chrome import FOOT, LEFT, ROOMY
 from talk.stage.layout.scene import SlideScene
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import fit
-from tui.screens.panels.wrapping import wrap
-from tui.view.text_width import text_width
+from tui.draw.wrapping import wrap
 
 _ROWS_MIN: Final = 3
 _LINE_WIDTH_MAX: Final = 114

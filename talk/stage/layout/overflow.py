@@ -13,6 +13,8 @@ from itertools import product
 from typing import Final
 
 from cluster.config import SECOND
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.text_width import text_width, to_cells
 from talk.deck.lint import LintWarning
 from talk.deck.model import Block, Diagram, Say, Slide, diagrams_of, line_text
 from talk.stage.claims import ClaimResult
@@ -21,8 +23,6 @@ from talk.stage.layout.results import claims_to_display
 from talk.stage.layout.scene import SlideScene
 from tui.draw.frame import Frame
 from tui.scene import Scene
-from tui.view.model import ClusterView
-from tui.view.text_width import text_width, to_cells
 
 SIZES: Final = ((80, 24), (120, 36))
 """The terminal sizes, as (columns, rows), that every slide must fit. They are small because a

@@ -6,11 +6,11 @@ from typing import Final
 
 from msgspec import Struct
 
+from cluster.observe.view.text_width import text_width
 from talk.deck.model import Deck
 from talk.deck.titles import slide_title
 from tui.draw.frame import Frame
 from tui.draw.panel import fit
-from tui.view.text_width import text_width
 
 COLUMN_MIN: Final = 36
 TEXT: Final = 6

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.view.text_width import pad_to_width, text_width
 from talk.deck.model import DeckClaim, Predicate
 from talk.pictures.bars import BEAM_ROLE, MODEL_ROLE, Bar
 from talk.pictures.slide import shows_claim_values
@@ -20,7 +21,6 @@ from talk.stage.layout.scene import SlideScene
 from talk.stage.measures import MEASURES
 from tui.draw.frame import CellStyle
 from tui.draw.panel import first_fitting, fit
-from tui.view.text_width import pad_to_width, text_width
 
 CLAIMS_MAX: Final = 8
 CAPTION_MAX: Final = 2

@@ -8,9 +8,9 @@ from __future__ import annotations
 from math import ceil
 from typing import Final
 
+from cluster.observe.view.format import counted
 from talk.stage.layout.lines import Line, Span, blank_lines, centred, plain_text
 from tui.draw.frame import CellStyle
-from tui.view.format import counted
 
 _ROWS_MIN: Final = 2
 """Rows for one line of text and the count of the remaining lines."""

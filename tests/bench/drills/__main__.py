@@ -140,8 +140,8 @@ def main() -> int:
         parser.error(f"{args.system} or its client is not installed")
     if args.server is not None and not Path(args.server).is_dir():
         parser.error(f"--server: {args.server} is not a directory")
-    if not (args.product / "masterless.py").is_file():
-        parser.error(f"--product: {args.product} contains no masterless.py")
+    if not (args.product / "masterless/__main__.py").is_file():
+        parser.error(f"--product: {args.product} contains no masterless/__main__.py")
     if not args.inside:
         if not is_supported():
             parser.error(MISSING)

@@ -16,13 +16,13 @@ from pathlib import Path
 from time import sleep
 from typing import Any, ClassVar, Final
 
-from tests.addons.systems.cassandra.servers import JARS, JAVA, LOGBACK, MISSING, OPENS
 from tests.bench.drills.faults import LAGS, MOVES, Fault, targets
 from tests.bench.drills.journals.cassandra import TABLE, CassandraConnection, statement
 from tests.bench.drills.journals.connection import Connection
 from tests.bench.drills.rig import WORK, Rig, RigError, until
 from tests.bench.drills.system import BeyondRepairError, DataStore, Json, Request, Switch
 from tests.bench.drills.tls import CA, KEYSTORE, KEYSTORE_PASSWORD
+from tests.masterless.adapters.cassandra.servers import JARS, JAVA, LOGBACK, MISSING, OPENS
 
 PORT: Final = 9042
 STORAGE_PORT: Final = 7000

@@ -347,7 +347,7 @@ class Round:
         arguments = (self.system.address(listed), *self.system.status_options, *options)
         environment = [f"{name}={value}" for name, value in self.system.status_environment.items()]
         environment.append(f"PYTHONPATH={self._product}")
-        command = ["env", *environment, sys.executable, self._product / "masterless.py"]
+        command = ["env", *environment, sys.executable, self._product / "masterless/__main__.py"]
         began_at = monotonic()
         try:
             result = subprocess.run(

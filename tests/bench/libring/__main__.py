@@ -27,10 +27,10 @@ from pathlib import Path
 from time import monotonic
 from typing import Final, NamedTuple
 
-from masterless_addons.systems.erlang.boot import BOOT_WAIT_S
-from tests.addons.systems.erlang.beams import Beam, Beams, beams
+from masterless.adapters.erlang.boot import BOOT_WAIT_S
+from tests.masterless.adapters.erlang.beams import Beam, Beams, beams
 
-COMMAND: Final = str(Path(__file__).parents[3] / "masterless.py")
+COMMAND: Final = str(Path(__file__).parents[3] / "masterless/__main__.py")
 NODES: Final = ("depot@127.0.0.1", "depot2@127.0.0.1")
 BOOTS_S: Final = (0, 2, 5, 14, 24)
 """Delays in seconds between the start of an Elixir node and the creation of its hash rings. The

@@ -21,12 +21,12 @@ from tests.bench.mutation.changes import Change, Kind, Switches, find_changes
 from tests.bench.mutation.runner import Runner
 
 TESTS_BY_SOURCE: Final = {
-    "cluster/membership": "tests/membership",
-    "cluster/store": "tests/store",
-    "cluster/masters": "tests/masters",
-    "cluster/sim/stepping/gate.py": "tests/sim/stepping",
-    "tui/status/state/requirements.py": "tests/tui/status/state/test_requirements.py",
-    "tui/routes": "tests/tui/routes",
+    "cluster/protocol/membership": "tests/cluster/protocol/membership",
+    "cluster/protocol/store": "tests/cluster/protocol/store",
+    "cluster/node/masters": "tests/cluster/node/masters",
+    "cluster/sim/stepping/gate.py": "tests/cluster/sim/stepping",
+    "cluster/observe/state/requirements.py": "tests/cluster/observe/state/test_requirements.py",
+    "cluster/observe/tunnels": "tests/cluster/observe/tunnels",
 }
 SELECTION = ("-m", "not long and not real and not sweep", "--hypothesis-profile", "quick")
 

@@ -85,7 +85,7 @@ class Laptop:
         """Start masterless in the client's network namespace. If `direct` is true, start it on the
         bastion host instead.
         """
-        words = (sys.executable, ROOT / "masterless.py", *arguments)
+        words = (sys.executable, ROOT / "masterless/__main__.py", *arguments)
         return subprocess.Popen(
             words if direct else self.command(*words),
             env=self.environment,

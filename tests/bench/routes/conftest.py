@@ -1,4 +1,4 @@
-"""Settings for the cases that tests/real/test_routes.py runs in a network namespace."""
+"""Settings for the cases that tests/system/real/test_routes.py runs in a network namespace."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Test cases that use the real `kubectl` and Kubernetes API server. tests/real/test_routes.py runs
+"""Test cases that use the real `kubectl` and Kubernetes API server. tests/system/real/test_routes.py runs
 them in isolated namespaces.
 """
 

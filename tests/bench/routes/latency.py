@@ -21,8 +21,8 @@ from tests.bench.routes.systems import RedisMasters
 NODES, RUNS, ROUND_TRIPS_MAX = 30, 15, 12
 _TIMED_STATUS: Final = """
 import sys, time, masterless
-import tui.sources.polled, masterless_addons.systems.redis.adapter, tui.cli.text.status
-from tui.cli.commands import inspection
+import cluster.observe.sources.polled, masterless.adapters.redis.adapter, masterless.cli.text.status
+from masterless.cli.commands import inspection
 status = inspection.status_command
 def timed(args):
     global started_at

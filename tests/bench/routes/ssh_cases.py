@@ -1,4 +1,4 @@
-"""Test cases that use a real `sshd`. tests/real/test_routes.py runs them in isolated namespaces."""
+"""Test cases that use a real `sshd`. tests/system/real/test_routes.py runs them in isolated namespaces."""
 
 from __future__ import annotations
 
@@ -124,7 +124,14 @@ def test_host_key_prompt_precedes_the_dashboard(laptop: Laptop, key: bytes) -> N
                 screen.extend(os.read(terminal, 2**16))
         return text in screen
 
-    words = (sys.executable, ROOT / "masterless.py", "inspect", REDIS, "--via", "ssh://bastion")
+    words = (
+        sys.executable,
+        ROOT / "masterless/__main__.py",
+        "inspect",
+        REDIS,
+        "--via",
+        "ssh://bastion",
+    )
     command = laptop.command("setsid", "--ctty", *words)
     environment = laptop.environment | {"TERM": "xterm-256color"}
     with subprocess.Popen(command, stdin=device, stdout=device, stderr=device, env=environment) as process:  # fmt: skip

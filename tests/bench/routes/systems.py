@@ -12,8 +12,8 @@ from typing import ClassVar, Final
 from urllib.request import Request as HttpRequest
 from urllib.request import urlopen
 
-from cluster.api.http_client import MESSAGE_PACK
 from cluster.facts.envelope import decode_fact
+from cluster.runtime.http_api.http_client import MESSAGE_PACK
 from cluster.values.members import MemberState
 from tests.bench.drills.rig import ROOT, WORK, until
 from tests.bench.drills.system import Request, Switch, System
@@ -110,7 +110,7 @@ class Masterless(MembershipOnly):
         options = ("--name", f"n{node}", "--gossip", "0.0.0.0:7400", "--advertise", f"{host}:7400")
         seeds = ["--join", *(f"{self.rig.host(n)}:7400" for n in self.rig.nodes if n != node)]
         storage = ("--http", "0.0.0.0:7500", "--data", self.rig.disk(node), "--public")
-        self.rig.spawn(node, [sys.executable, ROOT / "masterless.py", "node", *options, *storage, *seeds])  # fmt: skip
+        self.rig.spawn(node, [sys.executable, ROOT / "masterless/__main__.py", "node", *options, *storage, *seeds])  # fmt: skip
 
     def address(self, nodes: Sequence[int]) -> str:
         return f"{self.rig.host(nodes[0])}:7500"

@@ -22,11 +22,11 @@ from pathlib import Path
 from random import Random
 from time import perf_counter, process_time
 
+from cluster.observe.recording.reader import Recording
+from cluster.observe.recording.rec_format import HEAD, MAGIC
+from cluster.observe.recording.writer import Recorder
 from tests.bench.timeline.tape import resident_mb, rounds
 from tui.dashboard.heap import configure_gc
-from tui.recording.reader import Recording
-from tui.recording.rec_format import HEAD, MAGIC
-from tui.recording.writer import Recorder
 
 SEEKS = 300
 

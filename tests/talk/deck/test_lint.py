@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from talk.cli_files import lint_deck_file
+from masterless.cli.commands.talk_files import lint_deck_file
 from talk.deck.lint import (
     LintWarning,
     lint,

@@ -15,9 +15,9 @@ from talk.deck.grammar.cue_block import CONTROL_STEPS
 from talk.deck.lint import lint, presenterm_warnings
 from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.vocabulary import LIVES, VERBS, keyword_reference_lines
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.measures import MEASURES
 from talk.stage.painting import overflow_warnings
-from talk.stage.simulated import SimulatedBackend
 
 GUIDE = str(Path(__file__).parents[3] / "docs" / "teaching" / "writing-decks.md")
 EXAMPLES = re.findall(

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from talk.cli import bundled_outline
-from talk.cli_files import lint_deck_file
+from masterless.cli.commands.talk import bundled_outline
+from masterless.cli.commands.talk_files import lint_deck_file
 from talk.deck.misspellings import find_misspellings
 
 

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.sim.stepping.steps import STEP_SYNTAX, parse_step
 from cluster.values.fault_actions import parse_fault, toggle_if_repeated
 from cluster.values.members import NodeId
-from cluster.values.steps import STEP_SYNTAX, parse_step
 from talk.deck.model import DeckError
 from talk.learn.backends import SimulatedLessonBackend
 from talk.learn.lesson import open_lessons
@@ -19,7 +20,6 @@ from talk.learn.reader import LessonUserActions
 from talk.learn.session import LessonSession
 from talk.learn.state import LessonState
 from tests.talk.learn.support import short_lesson, tutorial
-from tui.view.key_operation import KeyOperation
 
 LESSONS = open_lessons()
 ATTEMPTS = {

@@ -11,7 +11,7 @@ import pytest
 from talk.learn.backends import SimulatedLessonBackend
 from talk.learn.export import render_lessons_html
 from talk.learn.recorder import SvgRowStore, record_lesson
-from tests.chromium import NEEDS_CHROMIUM, chromium
+from tests.support.chromium import NEEDS_CHROMIUM, chromium
 from tests.talk.learn.support import TEXT, run_command, short_lesson
 
 

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from talk.cli_files import check_writable
+from masterless.cli.commands.talk_files import check_writable
+from masterless.cli.errors import EXIT_USAGE, CommandError
+from masterless.cli.settings import settings
 from talk.deck.model import DeckError
 from talk.learn.lesson import BUNDLED, open_lessons
 from talk.learn.progress import CompletedLessons
 from tests.talk.learn.support import TEXT, run_command, short_lesson
-from tui.cli.errors import EXIT_USAGE, CommandError
-from tui.cli.settings import settings
 
 
 def test_directory_lists_only_lessons_in_numeric_order(tmp_path: Path) -> None:

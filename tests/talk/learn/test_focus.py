@@ -12,7 +12,7 @@ import pytest
 from talk.deck.model import line_text
 from talk.learn.lesson import LessonStep
 from tests.talk.learn.visitor import LESSONS, Visitor, visit
-from tui.commands import GetKey, PutKey
+from tui.actions.commands import GetKey, PutKey
 
 pytestmark = pytest.mark.slow
 BACKGROUND = re.compile(

@@ -8,15 +8,15 @@ from functools import cache
 from pathlib import Path
 
 from cluster.experiments.pairs.model import PAIRS
+from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_export import capture_slide_scene
 from talk.check import check_deck
-from talk.cli import BUNDLED_DECK
 from talk.deck.model import Deck
 from talk.deck.parser import open_deck
-from talk.export import capture_slide_scene
 from talk.pacing import NO_PAUSES, Pace
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.measures import MEASURES
 from talk.stage.painting import SlideScene, paint_slide
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import read
 from tui.draw.frame import style_by_id
 

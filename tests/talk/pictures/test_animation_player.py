@@ -5,15 +5,15 @@ from __future__ import annotations
 import pytest
 
 from cluster.experiments.overlay.simulation import record_broadcast_traces
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.model import ClusterView
 from talk.deck.model import Diagram
 from talk.deck.vocabulary import LIVES, WAVES
 from talk.pictures.animations import KIND, AnimationPlayer
 from talk.pictures.overlay import DRAWN_US, PARTS, paint_full_mesh
 from talk.pictures.slide import DiagramData, render_diagram
 from tests.tui.picture import assert_known_roles
-from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.view.model import ClusterView
 
 CALM, ROUND, RING = Diagram(KIND, "calm"), Diagram(KIND), Diagram("cluster")
 SCENE = Scene(view=ClusterView(), now=0)

@@ -8,10 +8,10 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.store.ring import members_by_score
+from cluster.protocol.store.ring import members_by_score
 from cluster.values.members import NodeId
+from masterless.cli.commands.talk_project import PROJECT
 from talk.deck.model import Diagram
-from talk.elixir_project import PROJECT
 from talk.pacing import NO_PAUSES, Pace
 from talk.stage.painting import paint_slide
 from tests.talk.pictures.slide_steps import body_text, run_changed_slide, steps_of, text_on_fill

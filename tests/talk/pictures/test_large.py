@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from cluster.facts.node import FaultInjected
 from cluster.facts.observer import WorkloadCounted
+from cluster.observe.view.model import LAB, ClusterView
 from cluster.values.members import NodeId
 from talk.pictures.answers import paint_kill_counts, paint_workload_totals
 from talk.pictures.nodes import chart_maximum, paint_nodes
@@ -33,7 +34,6 @@ from tests.tui.story import (
 )
 from tui.draw.frame import Frame, style_by_id
 from tui.scene import Scene
-from tui.view.model import LAB, ClusterView
 
 
 def on(frame: Frame, background: str) -> str:

@@ -11,6 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.experiments.pairs.model import PAIRS, ExperimentRecord, Metric, run_experiment
+from cluster.observe.view.model import ClusterView
 from talk.deck.model import Diagram
 from talk.pictures.pair import paint_experiment
 from talk.pictures.slide import DiagramData, render_diagram
@@ -18,7 +19,6 @@ from tests.tui.picture import assert_golden, assert_known_roles
 from tui.draw.big_font import render_large_text
 from tui.draw.pair_picture import comparable_metrics, unpaired_metrics
 from tui.scene import Scene
-from tui.view.model import ClusterView
 
 SHOWN = ("two-masters", "one-token", "per-subscriber")
 """Names of a few experiments that run quickly and have different kinds of results. Each compares a

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.observe.view.model import ClusterView
 from talk.deck.model import Diagram
 from talk.pictures.animations import AnimationPlayer
 from talk.pictures.appendix import (
@@ -18,7 +19,6 @@ from talk.pictures.appendix import (
 from talk.pictures.slide import DiagramData, render_diagram
 from tests.tui.picture import assert_golden, assert_known_roles
 from tui.scene import Scene
-from tui.view.model import ClusterView
 
 QUIZ = simulate_quiz(7)
 

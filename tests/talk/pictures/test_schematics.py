@@ -8,6 +8,7 @@ import re
 
 import pytest
 
+from cluster.observe.view.model import ClusterView
 from talk.deck.model import DeckError, Diagram
 from talk.deck.vocabulary import STOPS
 from talk.pictures.bars import parse_bars
@@ -17,7 +18,6 @@ from tests.tui.picture import assert_known_roles
 from tui.draw.frame import Frame, style_by_id
 from tui.scene import Scene
 from tui.screens.large.tiles import MASTER_FILL
-from tui.view.model import ClusterView
 
 PARTS = ("Basis", "Start", "Challenges", "Evolution", "Today", "Next", "Questions")
 

@@ -8,6 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts.node import MessageReceived, MessageSent
+from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.view.trace import Trace
 from talk.deck.model import Diagram, Slide
 from talk.pictures.views.owners import paint_owners
 from talk.stage.beam.cluster import BeamRecording, TimedLine
@@ -19,8 +21,6 @@ from tests.talk.pictures.wheel_labels import wheel_labels
 from tests.tui.narrator import names, table
 from tests.tui.screens.ring_scenes import cluster_of
 from tui.screens.panels.cluster_picture.description import describe_cluster
-from tui.status.stories.trace_index import TraceIndex
-from tui.view.trace import Trace
 
 PROBE = "No reply?"
 STANDBY, MAJORITY, MASTERLESS = "Two masters", "In a netsplit, the minority", "CP or AP?"

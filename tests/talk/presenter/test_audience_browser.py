@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.chromium import NEEDS_CHROMIUM, Page, chromium
+from tests.support.chromium import NEEDS_CHROMIUM, Page, chromium
 from tests.talk.presenter.served_talk import TEXT
 
 pytestmark = [NEEDS_CHROMIUM, pytest.mark.real]
@@ -24,7 +24,7 @@ STAGE = "(document.getElementById('stage')?.textContent ?? '')"
 async def talk(deck: Path) -> AsyncGenerator[tuple[str, str]]:
     """Run a talk without a terminal, and yield the audience and presenter URLs."""
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "masterless.py", "talk", str(deck), "--simulated"),
+        *(sys.executable, "masterless/__main__.py", "talk", str(deck), "--simulated"),
         *("--serve", "0", "--notes", "0"),
         stdin=DEVNULL,
         stdout=PIPE,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.observe.view.text_width import text_width
 from talk.presenter.key_presses import KEY_ROLE, split_speech_and_key_presses, wrap_note
-from tui.view.text_width import text_width
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.chromium import NEEDS_CHROMIUM, Page, chromium
+from tests.support.chromium import NEEDS_CHROMIUM, Page, chromium
 from tests.talk.presenter.served_talk import served
 
 pytestmark = [NEEDS_CHROMIUM, pytest.mark.real]

@@ -8,7 +8,7 @@ import pytest
 
 from talk.presenter.terminal.layout import paint_presenter_view
 from talk.presenter.terminal.panels import TerminalState
-from tests.chromium import NEEDS_CHROMIUM, chromium
+from tests.support.chromium import NEEDS_CHROMIUM, chromium
 from tests.talk.deck.writing import read
 from tests.talk.presenter.served_talk import presented, served
 from tui.draw.frame import style_by_id

@@ -15,10 +15,10 @@ from cluster.lab.beam.cluster import StartError
 from talk.presenter.terminal.layout import paint_presenter_view
 from talk.presenter.terminal.panels import TerminalState
 from talk.rehearsal import RehearsalRecorder
+from talk.stage.backends.recorded import open_recording
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.beam.cluster import BeamCluster
 from talk.stage.navigation import Navigator
-from talk.stage.recorded import open_recording
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.deck.writing import fenced
 from tests.talk.presenter.served_talk import PresentedTalk, presented, small
 from tests.talk.small_decks import checked, read

@@ -19,8 +19,8 @@ from talk.presenter.server import (
     generate_token,
 )
 from talk.stage.app import StageApp, StageOptions
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import NO_RECORDING, RunningTalk
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.presenter.served_talk import Hand, served, small
 
 WITHIN_S = 20.0

@@ -10,8 +10,8 @@ from textual.events import Key
 
 from cluster.config import MS
 from talk.stage.app import StageApp, StageOptions
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import RunningTalk
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import read
 
 KEY_NAMES = {":": "colon", "?": "question_mark", "/": "slash", " ": "space"}

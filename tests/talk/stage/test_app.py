@@ -13,17 +13,17 @@ from cluster.config import SECOND
 from cluster.experiments.pairs.model import PAIRS
 from cluster.facts.envelope import Fact
 from cluster.facts.node import NodeStopped
-from talk.cli import BUNDLED_DECK, TITLE_KEY_HINT
+from cluster.observe.stories.sequence import sequence_diagram_of
+from cluster.observe.stories.story import operation_kind
+from masterless.cli.commands.talk import BUNDLED_DECK, TITLE_KEY_HINT
 from talk.deck.parser import open_deck
 from talk.stage.app import CALM_S, StageApp, StageOptions
+from talk.stage.backends.recorded import open_recording
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.measures import MEASURES
 from talk.stage.performance import RunningTalk
-from talk.stage.recorded import open_recording
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, read
 from tui.explain.followed import playing_trace_and_rows_played
-from tui.status.stories.sequence import sequence_diagram_of
-from tui.status.stories.story import operation_kind
 
 
 def stage(clock: Callable[[], float] = monotonic) -> StageApp:

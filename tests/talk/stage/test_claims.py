@@ -13,6 +13,7 @@ from cluster.experiments.pairs.model import AssertionResult, ExperimentRecord
 from cluster.facts.envelope import Fact, Payload
 from cluster.facts.node import HintStored, RoomExited
 from cluster.facts.observer import WorkloadCounted
+from cluster.observe.view.model import ClusterView
 from cluster.values.members import NodeId
 from cluster.values.rooms import Token
 from talk.deck.model import ALL, ClaimTimingRule, DeckClaim, Predicate, Relation, Slide
@@ -26,7 +27,6 @@ from talk.stage.claims import (
     is_met,
 )
 from talk.stage.evidence import FactStatistics, MeasuredValue
-from tui.view.model import ClusterView
 
 BEGAN = 1_000 * SECOND
 N1 = NodeId("n1")

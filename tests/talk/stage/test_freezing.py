@@ -7,8 +7,8 @@ import pytest
 from cluster.config import SECOND
 from talk.check import check_deck
 from talk.deck.model import Act
-from talk.stage.backend import ActionResult, ProgressSink
-from talk.stage.simulated import SimulatedBackend
+from talk.stage.backends.backend import ActionResult, ProgressSink
+from talk.stage.backends.simulated import SimulatedBackend
 from tests.talk.small_decks import read
 
 SUSPICION = """\

@@ -13,8 +13,9 @@ from cluster.config import SECOND
 from cluster.facts.envelope import Fact
 from cluster.facts.node import StallNoticed, TermRefused
 from cluster.facts.observer import MessagesObserved, RoomCounted
+from cluster.observe.view.model import ClusterView
 from cluster.values.members import NodeId
-from cluster.values.process_messages import ProcessMessage, ProcessRef
+from cluster.values.observer.process_messages import ProcessMessage, ProcessRef
 from talk.deck.model import ALL
 from talk.pictures.story.steps import ScriptedWrite
 from talk.stage.evidence import UNKNOWN, ClusterStats, FactStatistics
@@ -22,7 +23,6 @@ from talk.stage.measures import MEASURES
 from tests.talk.stage import stories
 from tui.explain.meaning import Meaning
 from tui.explain.write_steps import Step
-from tui.view.model import ClusterView
 
 EMPTY = ClusterStats(ClusterView(), SECOND, FactStatistics(ClusterView(), SECOND))
 Row = tuple[str, Callable[[], stories.Snapshots], str, str, float | None]

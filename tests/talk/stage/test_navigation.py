@@ -16,10 +16,10 @@ from talk.presenter.state import build_presenter_snapshot
 from talk.presenter.timing import build_deck_outline
 from talk.rehearsal import UNKNOWN
 from talk.stage.app import ResumePoint, StageApp, StageOptions
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.navigation import NOT_RUN, UNFINISHED
 from talk.stage.painting import paint_slide
 from talk.stage.performance import RunningTalk
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import read
 
 pytestmark = pytest.mark.slow

@@ -11,7 +11,7 @@ import sys
 import pytest
 
 from cluster.experiments.pairs.model import run_experiment
-from talk.stage.pair_worker import ExperimentWorkers
+from talk.stage.backends.pair_worker import ExperimentWorkers
 
 ENDLESS = "from cluster.sim.workers import limit_cpu_time; limit_cpu_time(1)\nwhile True: pass"
 

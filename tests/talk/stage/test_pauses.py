@@ -11,9 +11,9 @@ from cluster.analysis.write_attempts import WriteAttempts
 from cluster.config import MS, SECOND
 from cluster.values.members import NodeId
 from talk.picture_check import capture_slide_scene, describe_missing_picture
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.claims import RESUME_GRACE_US
 from talk.stage.performance import RunningTalk
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import read
 
 DEMO = """\

@@ -8,9 +8,9 @@ import pytest
 
 from cluster.config import MS, SECOND
 from talk.deck.model import Act, ClusterSpec, Deck, DeckClaim, Predicate, Slide, Wait
-from talk.stage.backend import ActionResult, ProgressSink, TalkBackendError
+from talk.stage.backends.backend import ActionResult, ProgressSink, TalkBackendError
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import RunningTalk
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.stage.decks import KEY, cue, deck, slide
 
 THREE = ClusterSpec(nodes=3, answers_per_s=0)

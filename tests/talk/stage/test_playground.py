@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.observe.state.holds import held_timers
+from cluster.observe.state.masters import architecture_of
 from talk.stage.removal_hold import HOLDING, NOTHING_HELD
 from tests.talk.stage.keyboard import Stage, open_deck
 from tui.dashboard.reset import NO_RESET, ClusterShape
-from tui.status.state.holds import held_timers
-from tui.status.state.masters import architecture_of
 
 DECK = """\
 Break it

@@ -12,10 +12,10 @@ import pytest
 from cluster.config import MS, SECOND
 from talk.deck.model import Act
 from talk.rehearsal import RehearsalRecorder
-from talk.stage.backend import ActionResult, ProgressSink, TalkBackendError
+from talk.stage.backends.backend import ActionResult, ProgressSink, TalkBackendError
+from talk.stage.backends.recorded import open_recording
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import NO_RECORDING, ONLY_RECORDING, RunningTalk
-from talk.stage.recorded import open_recording
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, checked, read
 
 DECK = read(

@@ -10,9 +10,9 @@ import pytest
 from talk.deck.model import line_text
 from talk.deck.parser import open_deck, read_deck
 from talk.deck.versions import matching_slide_index
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import RunningTalk
 from talk.stage.reload import DeckReloader
-from talk.stage.simulated import SimulatedBackend
 
 CUE = '```cue\nsay "first"\nhold\nsay "second"\n```'
 

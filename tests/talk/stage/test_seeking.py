@@ -11,19 +11,19 @@ import pytest
 from textual.events import Key
 
 from cluster.config import SECOND
+from cluster.observe.recording.reader import Recording
+from masterless.cli.commands.talk import BUNDLED_DECK, bundled_outline
 from talk.check import check_deck
-from talk.cli import BUNDLED_DECK, bundled_outline
 from talk.deck.model import Act, Deck, Wait
 from talk.stage.app import StageApp, StageOptions
-from talk.stage.backend import TalkBackend
+from talk.stage.backends.backend import TalkBackend
+from talk.stage.backends.recorded import RecordedBackend, open_recording
+from talk.stage.backends.simulated import RealTimeSimBackend, SimulatedBackend
 from talk.stage.director import SKIP_HINT
 from talk.stage.performance import RunningTalk
-from talk.stage.recorded import RecordedBackend, open_recording
 from talk.stage.seeking import RESULT_GUARD_S
-from talk.stage.simulated import RealTimeSimBackend, SimulatedBackend
 from talk.stage.wait_text import describe_wait
 from tests.talk.small_decks import read
-from tui.recording.reader import Recording
 
 ROAD = bundled_outline().deck
 RECORDING = BUNDLED_DECK.with_suffix(".rec")
@@ -40,7 +40,7 @@ def deck_with(steps: str) -> Deck:
 @pytest.fixture(autouse=True)
 def _stop_wall_clocks(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let only a seek advance the nodes' clocks."""
-    monkeypatch.setattr("talk.stage.simulated.monotonic_ns", lambda: 0)
+    monkeypatch.setattr("talk.stage.backends.simulated.monotonic_ns", lambda: 0)
     monkeypatch.setattr("talk.stage.beam.cluster.time_ns", lambda: 10**18)
     monkeypatch.setattr("talk.stage.beam.cluster.is_elixir_installed", lambda: False)
 

@@ -10,8 +10,8 @@ import pytest
 from textual.pilot import Pilot
 
 from talk.stage.app import StageApp, StageOptions
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import RunningTalk
-from talk.stage.simulated import SimulatedBackend
 from tests.talk.deck.writing import fenced, read
 
 pytestmark = pytest.mark.slow

@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from cluster.messages import GetRequest, PutRequest
-from cluster.store.ring import key_hash, partition_of
+from cluster.protocol.messages import GetRequest, PutRequest
+from cluster.protocol.store.ring import key_hash, partition_of
+from tests.system.truth.judges.picture_judge import purpose_of
+from tests.system.truth.runs.wiretap import values_of
 from tests.tui.dashboard.obedient_reader import ReaderRun, simulated_carts
-from tests.tui.truth.picture_judge import purpose_of
-from tests.tui.truth.wiretap import values_of
 
 EXPLANATIONS = {
     r"\breplicas?\b": r"replica \(a copy\)|is called a replica",

@@ -11,8 +11,8 @@ from textual.pilot import Pilot
 from cluster.config import MS
 from cluster.sim.interactive.commands import Setup
 from cluster.values.fault_actions import parse_fault, requested_fault
+from tests.system.truth.runs.curious_user import SteppedSource
 from tests.tui.headless import COLOUR, see, shown
-from tests.tui.truth.curious_user import SteppedSource
 from tui.app import DEFAULT_APPEARANCE, attach_simulation, sim_dashboard_options
 from tui.dashboard.app import MasterlessApp
 

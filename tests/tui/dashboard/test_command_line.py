@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from textual.events import Key
 
+from cluster.observe.recording.playback import EARLIEST_MOMENT
 from tests.tui.headless import (
     FakeHands,
     dashboard,
@@ -19,7 +20,6 @@ from tests.tui.headless import (
 from tests.tui.story import DEAD
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions
-from tui.recording.playback import EARLIEST_MOMENT
 from tui.scene import format_clock
 
 

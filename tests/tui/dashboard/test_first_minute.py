@@ -10,25 +10,25 @@ from msgspec.structs import replace
 
 import masterless
 from cluster.config import DEMO, PROFILES, SECOND, ArchitectureName, apply_architecture_quorums
+from cluster.observe.health.cluster_state import cluster_state
+from cluster.observe.health.formation import FORMING_MAX_US, is_forming
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.view.model import ClusterView
+from cluster.protocol.store.ring import partition_of
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.links import format_link, parse_link
 from cluster.sim.interactive.session import InteractiveSim, config_for_cluster
 from cluster.sim.simulator import START
-from cluster.store.ring import partition_of
 from cluster.values.fault_actions import FaultRequest, parse_fault
-from masterless_addons.site.cluster_app import FRONT_PAGE
+from masterless.site.cluster_app import FRONT_PAGE
 from tests.tui.headless import COLOUR, letters, see, see_notice
-from tui.commands import completions
+from tui.actions.commands import completions
+from tui.actions.data import data_offers
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.feed import FactSink, FactSource, RecordedFacts
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.selection import Selection, apply_shortcut
-from tui.offers.data import data_offers
-from tui.status.health.cluster_state import cluster_state
-from tui.status.health.formation import FORMING_MAX_US, is_forming
-from tui.view.key_operation import KeyOperation
-from tui.view.model import ClusterView
 
 
 class NewCluster:
@@ -149,10 +149,10 @@ def test_default_profile_of_each_command(
 ) -> None:
     start = Mock(return_value=0)
     for name in ("run.is_ansi_terminal", "sim.is_ansi_terminal", "run.run_async"):
-        monkeypatch.setattr(f"tui.cli.commands.{name}", Mock(return_value=True))
+        monkeypatch.setattr(f"masterless.cli.commands.{name}", Mock(return_value=True))
     monkeypatch.setattr("cluster.lab.processes.new_fork_server", Mock())
     for name in ("plain.run_text_demo", "sim_recording.record_simulation"):
-        monkeypatch.setattr(f"tui.cli.commands.{name}", start)
+        monkeypatch.setattr(f"masterless.cli.commands.{name}", start)
     monkeypatch.setattr("tui.app.run_demo", start)
     monkeypatch.setattr("tui.app.run_sim", start)
     monkeypatch.chdir(tmp_path)

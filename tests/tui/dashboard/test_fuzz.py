@@ -9,6 +9,8 @@ from random import Random
 import pytest
 
 from cluster.config import SECOND
+from cluster.observe.recording.reader import Recording
+from cluster.observe.recording.writer import Recorder
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import parse_fault
@@ -21,9 +23,7 @@ from tests.tui.monkey import Kept, play
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.feed import FactSink, FactSource, RecordedFacts
 from tui.dashboard.options import DashboardOptions
-from tui.recording.reader import Recording
-from tui.recording.writer import Recorder
-from tui.sources.simulated import SimSource
+from tui.dashboard.simulated_source import SimSource
 
 FEW, MANY = 600, 2_500
 SLICE_US = SECOND // 10

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from cluster.store.ring import partition_of
+from cluster.protocol.store.ring import partition_of
 from tests.tui.dashboard.simulated_user import FIVE_NODES, SimulatedUser, simulated_user
 from tests.tui.headless import see
 from tui.draw.big_font import render_large_text

@@ -15,12 +15,12 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from cluster.lab.lab_facts import LabError
+from cluster.observe.view.model import ClusterView
 from cluster.values.fault_actions import FaultAction
 from cluster.values.faults import ORDERS
 from cluster.values.members import Address, NodeId
 from tests.tui.story import QUIET, view_at
 from tui.dashboard.link_faults import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED, LinkFaultInjector
-from tui.view.model import ClusterView
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 

@@ -7,28 +7,28 @@ from msgspec.structs import replace
 from textual.events import Click
 from textual.pilot import Pilot
 
-from tests.sim.stepping.support import play, stepping
+from cluster.observe.fold.fold import fold
+from cluster.observe.state.data.placement import Health
+from cluster.observe.view.glyphs import SETS, GlyphSet
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.stepping import StepModeView
+from tests.cluster.sim.stepping.support import play, stepping
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster, shown
 from tests.tui.picture import target_at
+from tui.actions.available import available_offers
+from tui.actions.data import write_offer
+from tui.actions.model import CANCEL
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.frame_widget import FrameView
-from tui.dashboard.menu.controls import ALL_GROUPS
+from tui.dashboard.menu import ALL_GROUPS
 from tui.dashboard.options import DashboardOptions
 from tui.draw.frame import Frame
 from tui.draw.ring_band import RingGeometry, draw_ring
-from tui.fold.fold import fold
-from tui.glyphs import SETS, GlyphSet
-from tui.offers.available import available_offers
-from tui.offers.data import write_offer
-from tui.offers.model import CANCEL
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.summary import health_arc
 from tui.screens.registry import paint_screen
 from tui.screens.sheets.action_menu import paint_prompt_buttons
-from tui.status.state.placement import Health
-from tui.view.key_operation import KeyOperation
-from tui.view.model import ClusterView
-from tui.view.stepping import StepModeView
 
 
 class AcceptingStore:

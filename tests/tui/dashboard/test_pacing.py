@@ -6,11 +6,11 @@ from itertools import pairwise
 
 import pytest
 
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.model import ClusterView
 from cluster.values.members import MemberState, NodeId
 from tests.bench.screens.cluster_facts import simulate
 from tui.dashboard.pacing import only_metrics_changed
-from tui.fold.fold import fold
-from tui.view.model import ClusterView
 
 Step = tuple[ClusterView, ClusterView]
 

@@ -10,7 +10,7 @@ from typing import get_args
 
 import pytest
 
-from tui.names import ScreenName
+from cluster.observe.view.names import ScreenName
 from tui.screens.registry import PAINTERS
 
 READS_ALL = """
@@ -18,7 +18,7 @@ import asyncio, sys
 from tui.dashboard.pacing import SLOW_MODULES, PAINTERS, import_screen_modules
 import_screen_modules()
 assert all(module in sys.modules for module in (*PAINTERS.values(), *SLOW_MODULES))
-from cluster.api.http_client import HttpApiClient
+from cluster.runtime.http_api.http_client import HttpApiClient
 async def create_client():  # The Keys tab creates this client too. The client sends no request.
     await HttpApiClient(("127.0.0.1", 1), token="", tls=False).close()
 loaded = set(sys.modules)

@@ -8,6 +8,8 @@ import pytest
 from textual.events import MouseScrollDown, MouseScrollUp
 from textual.pilot import Pilot
 
+from cluster.observe.recording.playback import MARKED_LIVE
+from tests.cluster.observe.recording.test_replay import heard, live
 from tests.tui.headless import (
     dashboard,
     see,
@@ -17,15 +19,13 @@ from tests.tui.headless import (
     see_text,
     shown,
 )
-from tests.tui.recording.test_replay import heard, live
 from tests.tui.story import DEAD, KILLED, QUIET
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.pointer import NO_WAY_BACK
 from tui.draw.frame import Button, ScreenLink, TimeRange
-from tui.keys import SCREENS
-from tui.recording.playback import MARKED_LIVE
+from tui.keymap import SCREENS
 
 
 async def click(pilot: Pilot[int], text: str, *, last: bool = False) -> None:

@@ -10,16 +10,16 @@ import masterless
 from cluster.config import SECOND
 from cluster.lab.cluster_file import load_or_save_replica_count
 from cluster.lab.lab_facts import LabError
+from cluster.observe.sources.simulated_keys import to_request, with_result
+from cluster.observe.view.key_operation import KeyOperation, Quorums
+from cluster.observe.view.model import ClusterView
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.members import NodeId
+from masterless.cli.errors import CommandError
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster, see_text
-from tui.cli.errors import CommandError
-from tui.commands import InvalidCommandError, parse_quorums
+from tui.actions.commands import InvalidCommandError, parse_quorums
 from tui.dashboard.options import DashboardOptions
-from tui.sources.simulated_keys import to_request, with_result
-from tui.view.key_operation import KeyOperation, Quorums
-from tui.view.model import ClusterView
 
 
 class EchoStore:

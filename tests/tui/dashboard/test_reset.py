@@ -8,12 +8,12 @@ import pytest
 from msgspec.structs import replace
 
 import masterless
+from cluster.observe.view.model import ClusterView
 from tests.tui.headless import FakeHands, dashboard, see_cluster
-from tui.commands import InvalidCommandError, ResetCluster, completions, parse_command
+from tui.actions.commands import InvalidCommandError, ResetCluster, completions, parse_command
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.reset import NO_RESET, ClusterShape, NextCluster, ResetOffer
 from tui.draw.themes import AppearanceOptions
-from tui.view.model import ClusterView
 
 LIGHT = AppearanceOptions("light", "ascii", motion=False)
 
@@ -87,7 +87,7 @@ def starts_of(command: str, shapes: list[ClusterShape], monkeypatch) -> list:
     """Run a command whose user resets to each shape, and return the arguments of each start."""
     start = Mock(side_effect=[*(NextCluster(shape, LIGHT) for shape in shapes), 0])
     for name in ("run.is_ansi_terminal", "sim.is_ansi_terminal"):
-        monkeypatch.setattr(f"tui.cli.commands.{name}", Mock(return_value=True))
+        monkeypatch.setattr(f"masterless.cli.commands.{name}", Mock(return_value=True))
     monkeypatch.setattr("cluster.lab.processes.new_fork_server", Mock())
     monkeypatch.setattr("tui.app.run_demo", start)
     monkeypatch.setattr("tui.app.run_sim", start)

@@ -9,13 +9,13 @@ from contextlib import asynccontextmanager
 import pytest
 
 from cluster.config import SECOND
+from cluster.observe.details.key_detail import key_hash_partition_and_owners
 from cluster.sim.interactive.commands import Setup
 from tests.tui.headless import see, see_text, shown
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.options import DashboardOptions
-from tui.keys import has_cut_links
-from tui.sources.simulated import SimSource
-from tui.status.details.key_detail import key_hash_partition_and_owners
+from tui.dashboard.simulated_source import SimSource
+from tui.keymap import has_cut_links
 
 pytestmark = pytest.mark.slow
 

@@ -10,12 +10,13 @@ from cluster.config import MS, SECOND
 from cluster.facts.envelope import Fact
 from cluster.facts.node import FaultInjected
 from cluster.facts.observer import ProcessObserved
-from cluster.inputs import FaultChanged
+from cluster.observe.health.cluster_state import cluster_state
+from cluster.protocol.inputs import FaultChanged
 from cluster.runtime import clock
 from cluster.sim.interactive.commands import SimCommand
+from tests.system.truth.runs.delivery import StreamedCluster
 from tests.tui.headless import COLOUR
 from tests.tui.screens.overview.simulated import SimulatedCluster, cards
-from tests.tui.truth.delivery import StreamedCluster
 from tui.dashboard.dashboard import Dashboard
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.frame_widget import FrameView
@@ -24,10 +25,9 @@ from tui.draw.frame import Frame
 from tui.draw.themes import initial_appearance
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import pictured_story
-from tui.keys import BOUND
+from tui.keymap import BOUND
 from tui.scene import Scene
 from tui.screens.recovery.stage_selection import STAGE_TARGET
-from tui.status.health.cluster_state import cluster_state
 
 DETECTION = ["silent", "suspected", "dead"]
 RETURN = ["back", "returned", "trees clean", "one view"]

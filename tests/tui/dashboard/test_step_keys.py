@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
+from cluster.client.demo_key.writer import PERIOD_US
 from cluster.config import MS, SECOND
-from cluster.demo_key.writer import PERIOD_US
-from cluster.messages import PutRequest
+from cluster.protocol.messages import PutRequest
 from tests.tui.dashboard.obedient_reader import ReaderRun, speed_up
-from tui.dashboard.path import progress
-from tui.dashboard.path.experiments import EXPERIMENTS
+from tui.dashboard.demo import progress
+from tui.dashboard.demo.experiments import EXPERIMENTS
 
 pytestmark = pytest.mark.slow
 

@@ -12,22 +12,22 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import ArchitectureName
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.stepping import StepModeView
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.links import MAY_DIFFER, parse_link, replay_notice_text
-from tests.sim.stepping.support import play, stepping
+from tests.cluster.sim.stepping.support import play, stepping
 from tests.tui.dashboard.test_app import see, see_text, shown
+from tui.actions.commands import InvalidCommandError, completions, parse_command
 from tui.app import attach_simulation
-from tui.commands import InvalidCommandError, completions, parse_command
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.feed import FactSink, FactSource
 from tui.dashboard.options import DashboardOptions
-from tui.fold.fold import fold
+from tui.dashboard.simulated_source import SimSource
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
-from tui.sources.simulated import SimSource
-from tui.view.model import ClusterView
-from tui.view.stepping import StepModeView
 
 
 def test_commands_are_offered_only_in_a_simulation() -> None:

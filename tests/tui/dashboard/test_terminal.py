@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from cluster.lab.fork_server import can_fork
-from tui.sources.own_clusters import running_clusters
+from cluster.observe.sources.own_clusters import running_clusters
 
 VERDICT = 1
 ROOT = Path(__file__).resolve().parents[3]
@@ -34,7 +34,7 @@ class Terminal:
         self.socket = socket
         stale = {"COLUMNS": "70", "LINES": "20"}
         settings = [f"{name}={value}" for name, value in (stale | environ).items()]
-        program = [sys.executable, str(ROOT / "masterless.py"), "demo", "--seed", "7"]
+        program = [sys.executable, str(ROOT / "masterless/__main__.py"), "demo", "--seed", "7"]
         self._tmux(
             "-f", "/dev/null", "new-session", "-d", "-x", str(width), "-y", str(height),
             "env", "-u", "NO_COLOR", "-u", "TMUX", "TERM=tmux-256color", *settings, *program,
@@ -229,7 +229,13 @@ def test_reset_replaces_the_nodes_and_ends_a_recording(terminals, tmp_path):
     terminal.see_agreement()
     (old,) = running_clusters()
     path = tmp_path / "demo.rec"
-    command = [sys.executable, ROOT / "masterless.py", "record", old.nodes[0].http_address, path]
+    command = [
+        sys.executable,
+        ROOT / "masterless/__main__.py",
+        "record",
+        old.nodes[0].http_address,
+        path,
+    ]
     recorder = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     try:
         deadline = time.monotonic() + 60

@@ -181,7 +181,7 @@ def test_only_themes_define_colours() -> None:
     named = re.compile(r"#[0-9a-fA-F]{6}\b|Style\(color|Color\.parse")
     found = [
         path.relative_to(ROOT).as_posix()
-        for folder in ("tui", "masterless_addons/systems", "masterless_addons/mix")
+        for folder in ("tui", "masterless/adapters", "masterless/mix")
         for path in sorted((ROOT / folder).rglob("*.py"))
         if "draw/themes/" not in path.as_posix() and named.search(path.read_text(encoding="utf-8"))
     ]

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND
 from cluster.facts.envelope import Fact
 from cluster.facts.observer import CopyObserved
+from cluster.observe.fold.fold import fold
 from tests.tui.screens.overview.layout_checks import Drawing
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.explain.active_faults import leading_link_episode
@@ -19,7 +20,6 @@ from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import PicturedStory, pictured_story
 from tui.explain.pictures import stage_picture
 from tui.explain.write_steps import Step
-from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.overview.screen import paint
 

@@ -2,11 +2,11 @@
 
 import pytest
 
+from cluster.observe.stories.sequence import CLIENT
 from tui.explain.guided_story import guided_story
 from tui.explain.meaning import Meaning
 from tui.explain.pictured_story import PicturedStory
 from tui.explain.write_steps import Link, Remark, Step
-from tui.status.stories.sequence import CLIENT
 
 
 def reply(node: str, number: int) -> Step:

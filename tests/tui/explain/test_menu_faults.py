@@ -12,22 +12,22 @@ import pytest
 from msgspec import msgpack
 from msgspec.structs import replace
 
+from cluster.observe.recording.rec_format import encode_view
+from cluster.observe.view.model import ClusterView
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.fault_actions import FaultAction, parse_fault
 from cluster.values.members import NodeId
+from tests.system.truth.runs.controlled_run import ControlledRun
 from tests.tui.dashboard.simulated_user import simulated_user
 from tests.tui.screens.overview.simulated import SimulatedCluster
-from tests.tui.truth.controlled_run import ControlledRun
-from tui.commands import PressKey, parse_command
+from tui.actions.available import available_offers, submenu_offers
+from tui.actions.commands import PressKey, parse_command
+from tui.actions.model import OpenSubmenu
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import PicturedStory, pictured_story
-from tui.offers.available import available_offers, submenu_offers
-from tui.offers.model import OpenSubmenu
-from tui.recording.rec_format import encode_view
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
-from tui.view.model import ClusterView
 
 NODE: Final = NodeId("n4")
 WATCHED_S: Final = 14

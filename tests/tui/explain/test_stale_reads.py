@@ -7,11 +7,11 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from cluster.observe.details.key_detail import key_hash_partition_and_owners
+from cluster.observe.view.key_operation import KeyOperation, describe_operation
 from cluster.values.members import NodeId
 from tests.tui.story import QUIET, view_at
 from tui.explain.stale_reads import annotate_stale_read
-from tui.status.details.key_detail import key_hash_partition_and_owners
-from tui.view.key_operation import KeyOperation, describe_operation
 
 N1 = NodeId("n1")
 

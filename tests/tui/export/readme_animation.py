@@ -12,10 +12,10 @@ from typing import NamedTuple
 import pytest
 from msgspec.structs import replace
 
+from cluster.client.demo_key.writer import REAL_PREFIX, DemoKeyWriter
 from cluster.config import SECOND
-from cluster.demo_key.writer import REAL_PREFIX, DemoKeyWriter
 from cluster.sim.interactive.session import WatchSession
-from tests.idle_clock import run_on_idle_clock
+from tests.support.idle_clock import run_on_idle_clock
 from tests.tui.dashboard.obedient_reader import ReaderRun, speed_up, strip_rows
 from tests.tui.screens.overview.reading_time import CHARACTERS_PER_SECOND
 from tui.draw.frame import Frame

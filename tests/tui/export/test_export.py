@@ -16,7 +16,8 @@ from xml.etree import ElementTree
 import pytest
 
 import masterless
-from tests.chromium import NEEDS_CHROMIUM, chromium
+from cluster.observe.recording.reader import Recording
+from tests.support.chromium import NEEDS_CHROMIUM, chromium
 from tests.tui.export.readme_animation import PICTURE, readme_animation, readme_frames
 from tui.draw.svg import QUARTERS
 from tui.export.files import (
@@ -24,10 +25,9 @@ from tui.export.files import (
     export_timeline,
     partial_export_notes,
 )
-from tui.recording.reader import Recording
 
 ROOT = Path(__file__).parents[3]
-RECORDING = Path(__file__).parents[1] / "recording" / "killed-n3.rec"
+RECORDING = Path(__file__).parents[2] / "cluster/observe/recording/killed-n3.rec"
 
 
 @pytest.mark.slow

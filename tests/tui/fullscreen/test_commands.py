@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from masterless import LocalCluster
-from tests.addons.mix.projects import write_project
+from tests.masterless.mix.projects import write_project
 from tests.tui.fullscreen.support import CTRL_Z, LEAVE_SCREEN, Terminal, open_terminal
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
-MASTERLESS = (sys.executable, "masterless.py")
+MASTERLESS = (sys.executable, "masterless/__main__.py")
 COMMANDS = (
     "demo --nodes 2",
     "sim",

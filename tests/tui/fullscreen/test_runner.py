@@ -148,6 +148,6 @@ def test_only_browser_views_bypass_the_runner() -> None:
     sources = [path for package in PACKAGES for path in (ROOT / package).rglob("*.py")]
     found = {path for path in sources if own_app.search(path.read_text(encoding="utf-8"))}
     assert found - set((ROOT / "tui/fullscreen").iterdir()) == {
-        ROOT / "masterless_addons/site/browser.py",
+        ROOT / "masterless/site/browser.py",
         ROOT / "tui/web/viewer.py",
     }

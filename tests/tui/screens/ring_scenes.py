@@ -10,14 +10,14 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import RingChanged
+from cluster.observe.fold.nodes import apply_ring_change
+from cluster.observe.view.model import ClusterView, NodeView
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import FollowedMaster, RingTable
+from tests.cluster.observe.sources.failover import TELLING
 from tests.tui.narrator import names, table
-from tests.tui.sources.failover import TELLING
 from tests.tui.story import QUIET, story, view_at
-from tui.fold.nodes import apply_ring_change
 from tui.scene import Scene
-from tui.view.model import ClusterView, NodeView
 
 OBSERVERS = 12
 

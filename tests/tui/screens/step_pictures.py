@@ -6,10 +6,10 @@ from itertools import product
 
 from msgspec.structs import replace
 
+from cluster.observe.view.glyphs import ascii_only
+from cluster.observe.view.names import ScreenName
 from tests.tui.picture import assert_known_roles
-from tui.glyphs import ascii_only
 from tui.guided import STEP_OMISSIONS, StepPicture
-from tui.names import ScreenName
 from tui.scene import Narration, Scene, StepCaption
 from tui.screens.registry import paint_screen
 

@@ -10,17 +10,17 @@ from cluster.config import SECOND
 from cluster.facts.envelope import Fact, Payload
 from cluster.facts.node import FaultInjected
 from cluster.facts.observer import WritesAudited, WritesCounted
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.clients import PERIODS_MAX
+from cluster.observe.view.model import LAB, ClusterView
 from cluster.values.members import NodeId
-from cluster.values.writes import NodeWrites, WriteSpan
+from cluster.values.observer.writes import NodeWrites, WriteSpan
 from tests.tui.story import QUIET, view_at
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
-from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.overview.screen import paint
 from tui.screens.panels.clients import clients_panel_height, paint_clients_panel
-from tui.view.clients import PERIODS_MAX
-from tui.view.model import LAB, ClusterView
 
 START = 1_000 * SECOND
 N1, N2 = NodeId("n1@127.0.0.1"), NodeId("n2@127.0.0.1")

@@ -13,17 +13,22 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import PulseReported
+from cluster.observe.fold.fold import fold
+from cluster.observe.health.verdict import verdict
+from cluster.observe.polling.poll import Poll, PolledNode, PolledState
+from cluster.observe.polling.registry import with_secret_file, without_secrets
+from cluster.observe.sources.poll_facts import PollDiffer
+from cluster.observe.state.system import reports_metric
+from cluster.observe.view.model import ClusterView
+from cluster.observe.wording.external_systems import unavailable_reason
 from cluster.values.members import MemberState, NodeId
-from masterless_addons.systems.serf.replies import parse_log_fact
+from masterless.adapters.serf.replies import parse_log_fact
+from masterless.cli.text.json_text import to_json
+from masterless.cli.text.status_report import build_status
+from tests.cluster.observe.sources.pictured import LOST, NAMES, TELLING, facts, row, scene_of
 from tests.tui.picture import assert_golden_body
-from tests.tui.sources.pictured import LOST, NAMES, TELLING, facts, row, scene_of
 from tests.tui.story import START
-from tui.cli.text.json_text import to_json
-from tui.cli.text.status_report import build_status
 from tui.draw.frame import Frame
-from tui.engines.poll import Poll, PolledNode, PolledState
-from tui.engines.registry import with_secret_file, without_secrets
-from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.keys import screen as key
 from tui.screens.members import screen as matrix
@@ -34,11 +39,6 @@ from tui.screens.overview import screen as home
 from tui.screens.recovery import screen as recovery
 from tui.screens.ring import screen as ring
 from tui.screens.rooms import screen as rooms
-from tui.sources.poll_facts import PollDiffer
-from tui.status.health.verdict import verdict
-from tui.status.state.system import reports_metric
-from tui.status.text.external_systems import unavailable_reason
-from tui.view.model import ClusterView
 
 SIZES = [(120, 36), (80, 24)]
 Paint = Callable[[Scene, int, int], Frame]

@@ -11,14 +11,14 @@ from types import FrameType
 import pytest
 from msgspec.structs import replace
 
+from cluster.observe.health.checks.members import nodes_with_failing_api
+from cluster.observe.health.findings import assess_health, run_health_checks
+from cluster.observe.health.secrets import find_secret_mismatch
+from cluster.observe.state.data.losses import nodes_with_lost_data
 from tests.tui.observed_cluster import D, ObservedCluster
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, scene_at, split_story
 from tui.scene import Scene
 from tui.screens.registry import PAINTERS, paint_screen
-from tui.status.health.checks.members import nodes_with_failing_api
-from tui.status.health.findings import assess_health, run_health_checks
-from tui.status.health.secrets import find_secret_mismatch
-from tui.status.state.losses import nodes_with_lost_data
 
 CHECKS = (run_health_checks, nodes_with_lost_data, nodes_with_failing_api, find_secret_mismatch)
 

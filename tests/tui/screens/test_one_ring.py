@@ -8,8 +8,8 @@ from functools import cache, partial
 import pytest
 from msgspec.structs import replace
 
-from cluster.messages import PutRequest
-from cluster.store.ring import partition_of
+from cluster.protocol.messages import PutRequest
+from cluster.protocol.store.ring import partition_of
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.scene import ON_STAGE, Scene
 from tui.screens.panels.cluster_picture import panel

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.inputs import RequestRefused, SnapshotQuery
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.model import ClusterView
+from cluster.protocol.inputs import RequestRefused, SnapshotQuery
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.members import NodeId
 from cluster.values.request_errors import error_remedy
+from tests.support.world import World
 from tests.tui.screens.overview.simulated import SimulatedCluster
-from tests.world import World
-from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.overview.diagnosis_panel import paint_diagnosis_sheet
 from tui.screens.registry import paint_screen
-from tui.view.model import ClusterView
 
 pytestmark = [pytest.mark.wording, pytest.mark.slow]
 

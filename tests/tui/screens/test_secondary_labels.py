@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS
+from cluster.observe.details.key_copies import NodeCopy
 from cluster.values.members import NodeId
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.draw.frame import Frame
@@ -18,7 +19,6 @@ from tui.screens.node import screen as node
 from tui.screens.overview import screen as overview
 from tui.screens.panels.cluster_picture.values import stored_value
 from tui.screens.recovery import screen as recovery
-from tui.status.details.key_copies import NodeCopy
 
 pytestmark = pytest.mark.wording
 N1 = NodeId("n1")

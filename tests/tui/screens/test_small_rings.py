@@ -6,19 +6,19 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, TEACHING_PARTITIONS
+from cluster.observe.details.incident_stages import incident_stages
+from cluster.observe.state.data.coverage import most_common_ring
+from cluster.observe.view.names import ScreenName
+from cluster.observe.wording.small_rings import no_partitions_text
 from cluster.values.members import NodeId
+from masterless.cli.text.ring import ring_json, ring_text
+from masterless.cli.text.status import status_text
+from masterless.cli.text.status_report import build_status
 from tests.tui.screens.overview.simulated import SimulatedCluster, figures
-from tui.cli.text.ring import ring_json, ring_text
-from tui.cli.text.status import status_text
-from tui.cli.text.status_report import build_status
 from tui.explain.ring_state import ring_state
-from tui.names import ScreenName
 from tui.screens.glossary.figures import describe_partitions, describe_room_count
 from tui.screens.panels.cluster_picture.summary import failed_nodes
 from tui.screens.registry import paint_screen
-from tui.status.details.incident_stages import incident_stages
-from tui.status.state.coverage import most_common_ring
-from tui.status.text.small_rings import no_partitions_text
 
 IDLE = NodeId("n8")
 """The only node of `ten_nodes` that owns nothing."""

@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
+from cluster.observe.details.key_copies import key_copies
+from cluster.observe.view.series import node_series, operations_per_second
 from cluster.values.members import NodeId
 from tests.tui.screens.overview.simulated import SimulatedCluster
-from tui.status.details.key_copies import key_copies
-from tui.view.series import node_series, operations_per_second
 
 pytestmark = pytest.mark.slow
 

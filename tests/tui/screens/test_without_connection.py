@@ -10,19 +10,19 @@ from msgspec.structs import replace
 from cluster.config import SECOND, ArchitectureName
 from cluster.facts.envelope import Fact
 from cluster.facts.observer import ServiceObserved, WindowClosed
-from cluster.values.findings import Finding
-from tests.tui.truth.late_observer import LateObserver, Schedule
+from cluster.observe.fold.fold import fold
+from cluster.observe.health.findings import assess_health
+from cluster.observe.state.observed import ROUTE_FAILED
+from cluster.observe.view.format import duration
+from cluster.observe.view.model import OBSERVER
+from cluster.values.observer.findings import Finding
+from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.themes import DARK
 from tui.explain.claims import check_guarantees
-from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.registry import PAINTERS, paint_screen
-from tui.status.health.findings import assess_health
-from tui.status.state.observed import ROUTE_FAILED
-from tui.view.format import duration
-from tui.view.model import OBSERVER
 
 
 @cache

@@ -49,7 +49,7 @@ class Pages(NamedTuple):
 async def served(*words: str) -> AsyncGenerator[Pages]:
     """Run a command with `--serve 0` until the `with` block ends."""
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "masterless.py", *words, "--serve", "0"),
+        *(sys.executable, "masterless/__main__.py", *words, "--serve", "0"),
         stdin=DEVNULL,
         stdout=PIPE,
         cwd=ROOT,

@@ -10,9 +10,9 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.chromium import NEEDS_CHROMIUM, Browser, Page, chromium
+from cluster.observe.view.names import SCREEN_TITLES
+from tests.support.chromium import NEEDS_CHROMIUM, Browser, Page, chromium
 from tests.tui.web.served_dashboard import Pages, served
-from tui.names import SCREEN_TITLES
 from tui.screens.chrome.layout import TIMELINE_MIN_HEIGHT
 from tui.web.options import TOKEN_REQUIRED_NOTICE
 

@@ -5,9 +5,9 @@ from msgspec.structs import replace
 
 from tests.tui.draw.every_screen import SCREENS, paint
 from tests.tui.story import DEAD, scene_at
-from tui.commands import completions
+from tui.actions.commands import completions
 from tui.draw.frame import Button
-from tui.keys import KEYS
+from tui.keymap import KEYS
 
 
 @pytest.mark.slow

@@ -6,16 +6,16 @@ import pytest
 from aiohttp import ClientSession
 from msgspec.structs import replace
 
-from cluster.api.http_client import HttpApiClient
 from cluster.lab.demo import Demo
 from cluster.lab.options import DemoOptions
+from cluster.observe.view.followed_key import FollowedKey, ObservedCopy
+from cluster.runtime.http_api.http_client import HttpApiClient
 from cluster.values.members import NodeId
 from cluster.values.replicas import ReplicaJson
 from tests.tui.story import QUIET, scene_at
 from tests.tui.web.served_dashboard import Viewer, served, viewer
-from tui.dashboard.key_inspector import NOT_SHARED, KeyInspector
+from tui.dashboard.key_tab.key_inspector import NOT_SHARED, KeyInspector
 from tui.scene import Scene
-from tui.view.followed_key import FollowedKey, ObservedCopy
 
 N1, N2 = NodeId("n1"), NodeId("n2")
 RECORD = ReplicaJson(N1, True, {"n1.1.1": 1}, ())

@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 from aiohttp import ClientConnectionError, ClientSession, WSServerHandshakeError
 
+from masterless.cli.options import create_browser_page
 from tests.tui.web.served_dashboard import Pages, served, viewer
-from tui.cli.options import create_browser_page
 from tui.web.dashboard_page import DashboardPage, WebServerProcess
 from tui.web.options import TOKEN_REQUIRED_NOTICE, ServeError, SiteOptions
 from tui.web.server import VIEWERS_MAX
 
-RECORDING = Path(__file__).parents[1] / "recording" / "killed-n3.rec"
+RECORDING = Path(__file__).parents[2] / "cluster/observe/recording/killed-n3.rec"
 WORLD = ("sim", "--nodes", "3", "--seed", "7", "--rooms", "0")
 MEANINGLESS = (
     '["stdin", "\\u0000M\\u0000\\u0000\\u0000\\u0010{\\"type\\": \\"kill\\"}"]',

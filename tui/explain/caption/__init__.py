@@ -11,12 +11,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from cluster.observe.details.key_copies import KeyCopies
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.view.model import ClusterView
 from tui.explain.caption import faults, masters, requests, values
 from tui.explain.caption.drawn import DrawnOperation
 from tui.explain.caption.moment import Caption, Moment, observe_moment
-from tui.status.details.key_copies import KeyCopies
-from tui.view.key_operation import KeyOperation
-from tui.view.model import ClusterView
 
 _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     faults.no_running_node,

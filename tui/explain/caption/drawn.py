@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from cluster.facts.node import HintStored, OperationFinished, OperationStarted
+from cluster.observe.stories.sequence import outdated_replicas
+from cluster.observe.stories.story import CausalTrace, operation_kind, operation_result
 from cluster.values.key_names import KeyName
 from cluster.values.members import NodeId
 from tui.explain.meaning import Meaning
 from tui.explain.write_steps import Step
-from tui.status.stories.sequence import outdated_replicas
-from tui.status.stories.story import CausalTrace, operation_kind, operation_result
 
 
 class DrawnOperation(NamedTuple):

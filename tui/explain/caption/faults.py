@@ -5,6 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from cluster.observe.health.checks.clients import client_effect
+from cluster.observe.health.cluster_state import cluster_state
+from cluster.observe.state.assessment import assess
+from cluster.observe.state.nodes.liveness import are_running
+from cluster.observe.state.sides import blocked_links
+from cluster.observe.view.format import counted, singular_or_plural
+from cluster.observe.view.model import ClusterView
 from cluster.values.members import NodeId
 from tui.explain.caption.moment import (
     Caption,
@@ -18,13 +25,6 @@ from tui.explain.caption.moment import (
 )
 from tui.explain.caption.values import SPLIT_BRAIN_RULE
 from tui.explain.meaning import Meaning
-from tui.status.health.checks.clients import client_effect
-from tui.status.health.cluster_state import cluster_state
-from tui.status.state.assessment import assess
-from tui.status.state.liveness import are_running
-from tui.status.state.sides import blocked_links
-from tui.view.format import counted, singular_or_plural
-from tui.view.model import ClusterView
 
 DRAIN_RULE: Final = "After a drain, a node can stop safely."
 UNRELIABLE_NETWORK: Final = caption(

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.details.key_copies import value_phrase
+from cluster.observe.state.masters import fixed_master
+from cluster.observe.state.nodes.liveness import Liveness
 from cluster.values.members import NodeId
 from tui.explain.caption.moment import Caption, Moment, caption, names, stored_on
-from tui.status.details.key_copies import value_phrase
-from tui.status.state.liveness import Liveness
-from tui.status.state.masters import fixed_master
 
 _ABSENT_MASTER: Final[dict[Liveness, str]] = {
     "running": "isn't serving",

@@ -6,22 +6,22 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
+from cluster.observe.details.key_copies import KeyCopies, NodeCopy
+from cluster.observe.details.key_writes import KeyWrite
+from cluster.observe.details.short_values import shortened
+from cluster.observe.state.assessment import Assessment, assess
+from cluster.observe.state.nodes.diagnoses import ABSENT
+from cluster.observe.state.nodes.liveness import Liveness, liveness
+from cluster.observe.state.nodes.node_states import NodeState, node_states, state_predicate
+from cluster.observe.view.episodes.model import OBSERVATION_US
+from cluster.observe.view.format import Tone, joined, singular_or_plural
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.view.model import ClusterView
 from cluster.values.faults import FaultKind
 from cluster.values.key_names import escape_key, is_about_key
 from cluster.values.members import NodeId
 from tui.explain.caption.drawn import DrawnOperation
 from tui.explain.meaning import MarkKind, Meaning
-from tui.status.details.key_copies import KeyCopies, NodeCopy
-from tui.status.details.key_writes import KeyWrite
-from tui.status.details.short_values import shortened
-from tui.status.state.assessment import Assessment, assess
-from tui.status.state.diagnoses import ABSENT
-from tui.status.state.liveness import Liveness, liveness
-from tui.status.state.node_states import NodeState, node_states, state_predicate
-from tui.view.episodes.model import OBSERVATION_US
-from tui.view.format import Tone, joined, singular_or_plural
-from tui.view.key_operation import KeyOperation
-from tui.view.model import ClusterView
 
 _NAMES_MAX: Final = 3
 _CHARACTERS_PER_SECOND: Final = 17

@@ -4,11 +4,11 @@ no node, because real nodes can have long names.
 
 from __future__ import annotations
 
+from cluster.observe.details.short_values import shortened
+from cluster.observe.health.statements import sorted_nodes
 from tui.explain.caption.moment import Caption, Moment, caption, names
 from tui.explain.caption.values import REFUSALS, hint_caption, sloppy_quorum
 from tui.explain.meaning import Meaning
-from tui.status.details.short_values import shortened
-from tui.status.health.statements import sorted_nodes
 
 
 def failed(moment: Moment) -> Caption | None:

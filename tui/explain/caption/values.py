@@ -5,6 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.observe.details.key_copies import NodeCopy, lagging_copies, value_phrase
+from cluster.observe.details.key_detail import key_hash_partition_and_owners
+from cluster.observe.details.short_values import shortened
+from cluster.observe.state.nodes.liveness import are_stopped
+from cluster.observe.view.episodes.model import OBSERVATION_US
+from cluster.observe.view.format import counted, singular_or_plural
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from tui.explain.caption.drawn import DrawnOperation
@@ -19,12 +25,6 @@ from tui.explain.caption.moment import (
     with_same_values,
 )
 from tui.explain.meaning import Meaning
-from tui.status.details.key_copies import NodeCopy, lagging_copies, value_phrase
-from tui.status.details.key_detail import key_hash_partition_and_owners
-from tui.status.details.short_values import shortened
-from tui.status.state.liveness import are_stopped
-from tui.view.episodes.model import OBSERVATION_US
-from tui.view.format import counted, singular_or_plural
 
 _NOTICEABLE_US: Final = 1_000_000
 _ABANDONED_US: Final = 10_000_000

@@ -1,6 +1,6 @@
 """The pictures of the recovery stages: which nodes did a stage's work, and with which messages.
 
-A picture is derived from an incident's episode (`tui.view.episodes`), and has only what the nodes
+A picture is derived from an incident's episode (`cluster.observe.view.episodes`), and has only what the nodes
 reported. It follows one example, which is the followed key wherever a message carried that key,
 and it counts the rest. It has no size, so the Overview, the Recovery tab, lessons and the story list
 can all draw it.
@@ -9,7 +9,7 @@ Invariants
 ----------
 
 - `key_repairs` alone decides which message brought the followed key to a node. It reads the
-  receiver's own log (`cluster.store.arrivals`). Nodes before version 0.11 have no such log, so only
+  receiver's own log (`cluster.protocol.store.arrivals`). Nodes before version 0.11 have no such log, so only
   for them is the sender inferred from the copies.
 - The walk and the Recovery tab take the copies at the end of a stage from the same snapshot. Polls
   that arrive late correct that snapshot.
@@ -21,13 +21,13 @@ from collections.abc import Callable
 from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage, StageName
+from cluster.observe.state.incident_accounts import IncidentAccount
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.view.episodes.model import END, Episode, EpisodeId, episode_id_of
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.model import ClusterView
 from tui.explain.pictures import anti_entropy, detection, hints, masters, partitions, rejoin
 from tui.explain.pictures.model import Stage, StagePicture
-from tui.status.state.incident_accounts import IncidentAccount
-from tui.status.state.masters import architecture_of
-from tui.view.episodes.model import END, Episode, EpisodeId, episode_id_of
-from tui.view.memo import IdentityCache
-from tui.view.model import ClusterView
 
 _PICTURES: Final[dict[StageName, Callable[[Stage], StagePicture]]] = {
     "silent": detection.silent,

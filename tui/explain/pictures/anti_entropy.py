@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from cluster.observe.health.statements import sorted_nodes
+from cluster.observe.view.episodes.model import KeyArrival, Report
+from cluster.observe.view.format import counted
 from tui.explain.background import OTHER_CLIENTS
 from tui.explain.caption.moment import Caption, caption
 from tui.explain.meaning import Meaning
@@ -33,9 +36,6 @@ from tui.explain.pictures.parts import (
     with_cause,
 )
 from tui.explain.write_steps import Remark, Step
-from tui.status.health.statements import sorted_nodes
-from tui.view.episodes.model import KeyArrival, Report
-from tui.view.format import counted
 
 
 def anti_entropy(stage: Stage) -> StagePicture:

@@ -10,6 +10,12 @@ from typing import Final, Literal
 
 from cluster.analysis.incidents.model import StageName
 from cluster.config import SECOND
+from cluster.observe.state.incident_accounts import IncidentAccount
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.state.nodes.liveness import has_returned
+from cluster.observe.state.nodes.stability import is_mere_suspicion, is_symptom
+from cluster.observe.view.episodes.model import EpisodeId
+from cluster.observe.view.model import ClusterView
 from tui.explain.caption.faults import (
     DRAIN_RULE,
     UNRELIABLE_NETWORK,
@@ -27,12 +33,6 @@ from tui.explain.pictures.model import Stage, stage_of
 from tui.explain.pictures.partitions import is_leave
 from tui.explain.pictures.parts import arrival_meaning, values_text
 from tui.explain.pictures.rejoin import return_clause
-from tui.status.state.incident_accounts import IncidentAccount
-from tui.status.state.liveness import has_returned
-from tui.status.state.masters import architecture_of
-from tui.status.state.stability import is_mere_suspicion, is_symptom
-from tui.view.episodes.model import EpisodeId
-from tui.view.model import ClusterView
 
 ChapterKind = Literal[
     "detection", "failover", "hints", "loss", "rebuild", "return", "join", "drain"

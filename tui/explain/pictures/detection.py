@@ -4,6 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from cluster.observe.health.statements import sorted_nodes
+from cluster.observe.stories.message_wording import indirect_probe_labels, unanswered_ping_labels
+from cluster.observe.view.episodes.model import Report
+from cluster.observe.view.format import counted, singular_or_plural
 from tui.explain.caption.moment import Caption, caption
 from tui.explain.meaning import Meaning
 from tui.explain.pictures.model import Stage, StagePicture
@@ -23,10 +27,6 @@ from tui.explain.pictures.parts import (
     who,
 )
 from tui.explain.write_steps import Link, Remark, Step
-from tui.status.health.statements import sorted_nodes
-from tui.status.stories.message_wording import indirect_probe_labels, unanswered_ping_labels
-from tui.view.episodes.model import Report
-from tui.view.format import counted, singular_or_plural
 
 
 def silent(stage: Stage) -> StagePicture:

@@ -6,6 +6,21 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.facts.node import HintStored
+from cluster.observe.details.key_detail import is_mergeable
+from cluster.observe.details.short_values import shortened
+from cluster.observe.health.statements import sorted_nodes
+from cluster.observe.state.nodes.agreement import is_live
+from cluster.observe.stories.message_wording import KnownValues
+from cluster.observe.stories.sequence import sequence_diagram_of
+from cluster.observe.stories.story import LATE_US, CausalTrace, build_trace, operation_result
+from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.view.episodes.model import KeyArrival, Report, WriteExample
+from cluster.observe.view.format import counted, singular_or_plural
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.pack import DamagedError, unpack_facts
+from cluster.observe.view.trace import Trace
+from cluster.observe.wording.stage_text import needs_its_replicas
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from tui.explain.background import OTHER_CLIENTS
@@ -53,21 +68,6 @@ from tui.explain.pictures.parts import (
     with_cause,
 )
 from tui.explain.write_steps import Step, steps_of
-from tui.status.details.key_detail import is_mergeable
-from tui.status.details.short_values import shortened
-from tui.status.health.statements import sorted_nodes
-from tui.status.state.agreement import is_live
-from tui.status.stories.message_wording import KnownValues
-from tui.status.stories.sequence import sequence_diagram_of
-from tui.status.stories.story import LATE_US, CausalTrace, build_trace, operation_result
-from tui.status.stories.trace_index import TraceIndex
-from tui.status.text.stage_text import needs_its_replicas
-from tui.view.episodes.model import KeyArrival, Report, WriteExample
-from tui.view.format import counted, singular_or_plural
-from tui.view.memo import IdentityCache
-from tui.view.model import ClusterView
-from tui.view.pack import DamagedError, unpack_facts
-from tui.view.trace import Trace
 
 _TRACES: Final = IdentityCache[CausalTrace | None](8)
 

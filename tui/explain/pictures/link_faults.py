@@ -5,6 +5,10 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final
 
+from cluster.observe.stories.message_wording import indirect_probe_labels, unanswered_ping_labels
+from cluster.observe.view.episodes.link_faults import LinkEpisode, LinkFault, ProbeMessage
+from cluster.observe.view.format import latency
+from cluster.observe.view.model import ClusterView
 from cluster.values.members import NodeId
 from tui.explain.caption.faults import cut_caption, slow_caption
 from tui.explain.caption.moment import Caption
@@ -12,10 +16,6 @@ from tui.explain.meaning import Meaning
 from tui.explain.pictures.model import StagePicture
 from tui.explain.pictures.parts import GOSSIP, picture
 from tui.explain.write_steps import Link, Remark, Step
-from tui.status.stories.message_wording import indirect_probe_labels, unanswered_ping_labels
-from tui.view.episodes.link_faults import LinkEpisode, LinkFault, ProbeMessage
-from tui.view.format import latency
-from tui.view.model import ClusterView
 
 _TITLES: Final = {
     "one-way cut": ("the cut from {0} to {1}", "the one-way cut"),

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from cluster.observe.health.statements import sorted_nodes
+from cluster.observe.view.episodes.model import Report
+from cluster.observe.view.format import counted, singular_or_plural
 from cluster.values.members import NodeId
 from tui.explain.caption.moment import Caption, caption
 from tui.explain.meaning import Meaning
@@ -26,9 +29,6 @@ from tui.explain.pictures.parts import (
     who,
 )
 from tui.explain.write_steps import Step
-from tui.status.health.statements import sorted_nodes
-from tui.view.episodes.model import Report
-from tui.view.format import counted, singular_or_plural
 
 
 def failover(stage: Stage) -> StagePicture:

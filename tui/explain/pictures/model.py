@@ -8,14 +8,10 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import IncidentStage, StageName
 from cluster.config import SECOND, ArchitectureName
-from cluster.values.members import NodeId
-from tui.explain.caption.moment import Caption
-from tui.explain.meaning import Meaning
-from tui.explain.write_steps import Step
-from tui.status.state.agreement import is_live
-from tui.status.state.incident_accounts import IncidentAccount
-from tui.status.state.masters import architecture_of
-from tui.view.episodes.model import (
+from cluster.observe.state.incident_accounts import IncidentAccount
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.state.nodes.agreement import is_live
+from cluster.observe.view.episodes.model import (
     END,
     OBSERVATION_US,
     ClusterSnapshot,
@@ -27,7 +23,11 @@ from tui.view.episodes.model import (
     ReportKind,
     episode_id_of,
 )
-from tui.view.model import ClusterView
+from cluster.observe.view.model import ClusterView
+from cluster.values.members import NodeId
+from tui.explain.caption.moment import Caption
+from tui.explain.meaning import Meaning
+from tui.explain.write_steps import Step
 
 _LATE_US: Final[dict[ReportKind, int]] = {
     "follows": SECOND,

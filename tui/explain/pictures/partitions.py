@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from cluster.observe.view.episodes.model import END, START, EpisodeId, Report
+from cluster.observe.view.format import counted
+from cluster.observe.view.model import ClusterView
 from tui.explain.caption.moment import Caption, caption
 from tui.explain.meaning import Meaning
 from tui.explain.pictures.detection import alive_rows
@@ -25,9 +28,6 @@ from tui.explain.pictures.parts import (
     who,
 )
 from tui.explain.write_steps import Remark, Step
-from tui.view.episodes.model import END, START, EpisodeId, Report
-from tui.view.format import counted
-from tui.view.model import ClusterView
 
 
 def replicas(count: int) -> str:

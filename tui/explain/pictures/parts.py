@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
+from cluster.observe.health.statements import sorted_nodes
+from cluster.observe.view.episodes.model import ClusterSnapshot, KeyArrival, Report
+from cluster.observe.view.format import counted
+from cluster.observe.wording.sees import ALL_ALIVE, sees_texts
 from cluster.values.members import NOBODY, MemberState, NodeId
 from tui.explain.background import OTHER_CLIENTS, is_mostly_background
 from tui.explain.caption.moment import Caption, caption, names
 from tui.explain.meaning import MarkKind, Meaning
 from tui.explain.pictures.model import Cell, Figure, Stage, StagePicture
 from tui.explain.write_steps import Link, Remark, Step
-from tui.status.health.statements import sorted_nodes
-from tui.status.text.sees import ALL_ALIVE, sees_texts
-from tui.view.episodes.model import ClusterSnapshot, KeyArrival, Report
-from tui.view.format import counted
 
 ROWS_MAX: Final = 4
 """Maximum number of similar arrows that get a row each."""

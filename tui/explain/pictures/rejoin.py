@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from cluster.observe.state.incident_accounts import unresolved_incidents
+from cluster.observe.state.nodes.liveness import has_returned, liveness
+from cluster.observe.view.format import counted
 from tui.explain.caption.moment import Caption, caption
 from tui.explain.meaning import Meaning
 from tui.explain.pictures.detection import alive_rows
@@ -18,9 +21,6 @@ from tui.explain.pictures.parts import (
     unobserved,
 )
 from tui.explain.write_steps import Remark, Step
-from tui.status.state.incident_accounts import unresolved_incidents
-from tui.status.state.liveness import has_returned, liveness
-from tui.view.format import counted
 
 
 def rejoin(stage: Stage) -> StagePicture:

@@ -9,18 +9,18 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from cluster.observe.fold.fold import fact_text
+from cluster.observe.view.format import log_source_label
+from cluster.observe.view.glyphs import SETS, GlyphSet, convert_for_glyph_set
+from cluster.observe.view.names import Action, ScreenName
+from cluster.observe.view.text_width import text_width
+from tui.actions.footer import FooterAction, fit_action_labels, footer_actions
 from tui.draw.frame import Button, Frame
 from tui.draw.panel import first_fitting, fit, paste_with_click_targets
-from tui.fold.fold import fact_text
-from tui.footer import FooterAction, fit_action_labels, footer_actions
-from tui.glyphs import SETS, GlyphSet, convert_for_glyph_set
-from tui.names import Action, ScreenName
+from tui.draw.wrapping import fit_sentence, wrap
 from tui.scene import Scene, format_clock
 from tui.screens.chrome.layout import TIMELINE_MIN_HEIGHT, body_box
 from tui.screens.chrome.tabs import BAR
-from tui.screens.panels.wrapping import fit_sentence, wrap
-from tui.view.format import log_source_label
-from tui.view.text_width import text_width
 
 FooterPart = tuple[str, str, Action | None]
 """A piece of footer text, its colour role, and the action that a click performs."""

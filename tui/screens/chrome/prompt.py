@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.text_width import clip, text_width
 from cluster.values.key_names import escape_key
 from tui.draw.frame import Frame
-from tui.glyphs import SETS
 from tui.line_editor import TypedLine
 from tui.scene import Scene
-from tui.view.text_width import clip, text_width
 
 _BG: Final = "sheet.bg"
 _HINTS: Final = {"/": "enter applies the filter, esc clears it", ":": "tab completes, esc cancels"}

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.view.text_width import text_width
+from cluster.observe.wording.quorums import quorum_rule
 from tui.draw.frame import Button, Frame, NextColumn
 from tui.draw.panel import first_fitting, fit
 from tui.scene import Scene
-from tui.status.state.masters import architecture_of
-from tui.status.text.quorums import quorum_rule
-from tui.view.text_width import text_width
 
 GAP: Final = 2
 _SOURCE_MIN: Final = 6

@@ -12,11 +12,11 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from cluster.observe.state.system import reports_metric
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
 from tui.draw.frame import Button, Frame
 from tui.draw.panel import paste_with_click_targets
-from tui.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
-from tui.status.state.system import reports_metric
-from tui.view.model import ClusterView
 
 BAR: Final = "bar.bg"
 ALL_TABS_WIDTH: Final = 120

@@ -17,8 +17,8 @@ from cluster.experiments.compare.results import (
     ScheduleName,
     format_duration,
 )
+from cluster.observe.view.format import counted, joined
 from tui.draw.frame import StyledVariants
-from tui.view.format import counted, joined
 
 _ALMOST_ALL: Final = 0.99
 """The share of successful requests from which an architecture counts as available."""

@@ -3,6 +3,6 @@
 Invariants
 ----------
 
-- The log keeps a limited number of reports (`tui.fold.event_retention`). A row that can lack some
+- The log keeps a limited number of reports (`cluster.observe.fold.event_retention`). A row that can lack some
   (`EventRow.is_partial`) never presents its nodes as all of them.
 """

@@ -12,6 +12,14 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import StageName
+from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
+from cluster.observe.view.episodes.model import episode_id_of
+from cluster.observe.view.format import NAME, counted
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.model import EVENTS_MAX, EventLine
+from cluster.observe.wording.event_rows import EventRow, format_log_line, most_informative_rows
+from cluster.observe.wording.older_failures import missing_history_texts
 from tui.draw.frame import Frame, NextColumn
 from tui.draw.panel import Box, first_fitting, fit, paint_panel, paste_with_click_targets
 from tui.explain.stages import (
@@ -22,7 +30,6 @@ from tui.explain.stages import (
     stage_symbol,
     stage_titles,
 )
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
@@ -32,13 +39,6 @@ from tui.screens.panels.event_list import (
     paint_event_rows,
 )
 from tui.screens.panels.parts import filtered_lines, hidden_rows_text, uses_rooms
-from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
-from tui.status.text.event_rows import EventRow, format_log_line, most_informative_rows
-from tui.status.text.older_failures import missing_history_texts
-from tui.view.episodes.model import episode_id_of
-from tui.view.format import NAME, counted
-from tui.view.memo import IdentityCache
-from tui.view.model import EVENTS_MAX, EventLine
 
 _FAULT_NOUNS: Final = {"kill": "kill", "stop": "stop", "partition": "split", "pause": "pause"}
 _ROOM_CRASHES: Final = ("rooms.crashed", "rooms.restarted", "rooms.escalated")

@@ -13,15 +13,15 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.member_views import CUTTING
 from cluster.analysis.incidents.model import IncidentStage, StageName
-from tui.scene import Scene
-from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
-from tui.status.text.event_rows import (
+from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
+from cluster.observe.wording.event_rows import (
     MERGE_US,
     SUSPICION_KINDS,
     EventRow,
     collapse_similar_rows,
     merge_repeated_suspicions,
 )
+from tui.scene import Scene
 
 _STAGE_OF_KIND: Final[dict[str, StageName]] = {
     **dict.fromkeys(("probe", "window.close", "proc.state"), "silent"),

@@ -12,7 +12,8 @@ import re
 from functools import cache
 from typing import Final, NamedTuple
 
-from tui.names import ScreenName
+from cluster.observe.state.system import reports_metric
+from cluster.observe.view.names import ScreenName
 from tui.scene import Scene
 from tui.screens.glossary import (
     engines,
@@ -27,7 +28,6 @@ from tui.screens.glossary import (
     ring,
 )
 from tui.screens.glossary.entry import E, GlossaryEntry
-from tui.status.state.system import reports_metric
 
 CLOCK: Final = E((), "The time of the event, by the clock of the node that reported it.")
 

@@ -6,12 +6,12 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
+from cluster.observe.state.data.coverage import most_common_ring
+from cluster.observe.state.system import engine_info
+from cluster.observe.view.names import ScreenName
+from cluster.observe.wording.external_systems import unavailable_reason
 from cluster.values.snapshot import ReportedFigure
-from tui.names import ScreenName
 from tui.scene import Scene
-from tui.status.state.coverage import most_common_ring
-from tui.status.state.system import engine_info
-from tui.status.text.external_systems import unavailable_reason
 
 SceneDescriber = Callable[[Scene], str]
 """Returns a sentence with current values, or an empty string."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from tui.names import ScreenName
+from cluster.observe.view.names import ScreenName
 from tui.screens.glossary.entry import E
 
 _FLOW: Final[tuple[ScreenName, ...]] = ("messages",)

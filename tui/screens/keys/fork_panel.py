@@ -19,14 +19,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
+from cluster.observe.details.short_values import shortened
+from cluster.observe.view.text_width import text_width
 from tui.draw.frame import CellStyle, Frame
 from tui.draw.node_box import paint_centred
 from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
+from tui.draw.wrapping import wrap, wrap_items
 from tui.explain.fork_picture import ForkPicture, VersionCard
 from tui.scene import Scene, format_clock
-from tui.screens.panels.wrapping import wrap, wrap_items
-from tui.status.details.short_values import shortened
-from tui.view.text_width import text_width
 
 _COLUMNS: Final = 4
 _CARD_WIDTH_MIN: Final = 14

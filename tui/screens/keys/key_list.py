@@ -13,17 +13,17 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.details.busiest_keys import rank_keys
+from cluster.observe.details.key_detail import KEY_TARGET
+from cluster.observe.state.system import engine_info
+from cluster.observe.view.format import counted, join_spaced
+from cluster.observe.view.key_inspection import KeyInspection, KeyLabelKind, ListedKey
+from cluster.observe.view.key_operation import truncate_label
+from cluster.observe.view.text_width import text_width
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, RemainingBox, first_fitting, fit, paint_panel
 from tui.explain.ring_state import node_labels, shorten
 from tui.scene import Scene
-from tui.status.details.busiest_keys import rank_keys
-from tui.status.details.key_detail import KEY_TARGET
-from tui.status.state.system import engine_info
-from tui.view.format import counted, join_spaced
-from tui.view.key_inspection import KeyInspection, KeyLabelKind, ListedKey
-from tui.view.key_operation import truncate_label
-from tui.view.text_width import text_width
 
 _REMARKS: Final[dict[KeyLabelKind, str]] = {
     "whole": "",

@@ -10,13 +10,13 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.view.format import counted
+from cluster.observe.view.key_inspection import StoredKeys
 from tui.draw.frame import ColourRole, Frame
 from tui.draw.panel import Box, RemainingBox, paint_panel
+from tui.draw.wrapping import wrap
 from tui.scene import Scene
 from tui.screens.keys.key_list import paint_key_rows
-from tui.screens.panels.wrapping import wrap
-from tui.view.format import counted
-from tui.view.key_inspection import StoredKeys
 
 _NOTE_LINES_MAX: Final = 3
 _UNREAD_NAMED_MAX: Final = 3

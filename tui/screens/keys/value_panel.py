@@ -14,6 +14,22 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from cluster.observe.details.inspected_copies import (
+    explain_version_vector,
+    inspected_copies,
+    stored_contexts,
+)
+from cluster.observe.details.key_copies import KeyCopies
+from cluster.observe.details.key_detail import format_context, missing_values_reason
+from cluster.observe.state.data.coverage import most_common_ring
+from cluster.observe.state.data.placement import PartitionLocation, locate_key
+from cluster.observe.state.masters import architecture_of, master_role
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.key_inspection import KeyInspection
+from cluster.observe.view.key_operation import truncate_label
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.text_width import text_width
+from cluster.observe.wording.external_systems import unavailable_reason
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from cluster.values.rooms import room_name_from_key
@@ -25,28 +41,12 @@ from tui.draw.panel import (
     fit,
     paint_panel,
 )
+from tui.draw.wrapping import wrap
 from tui.explain.ring_state import ring_state
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.overview.cards import card_labels, paint_cards
 from tui.screens.overview.columns import ColumnLayout, lay_out_columns
 from tui.screens.overview.columns_panel import paint_walls
-from tui.screens.panels.wrapping import wrap
-from tui.status.details.inspected_copies import (
-    explain_version_vector,
-    inspected_copies,
-    stored_contexts,
-)
-from tui.status.details.key_copies import KeyCopies
-from tui.status.details.key_detail import format_context, missing_values_reason
-from tui.status.state.coverage import most_common_ring
-from tui.status.state.masters import architecture_of, master_role
-from tui.status.state.placement import PartitionLocation, locate_key
-from tui.status.text.external_systems import unavailable_reason
-from tui.view.key_inspection import KeyInspection
-from tui.view.key_operation import truncate_label
-from tui.view.memo import IdentityCache
-from tui.view.text_width import text_width
 
 _LARGE_CARDS_FROM: Final = 28
 """Rows of the tab from which the values are three rows high, and blank rows divide the panel."""

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from cluster.observe.view.glyphs import SETS
 from cluster.values.members import NodeId
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import CellStyle, Frame
 from tui.draw.node_box import paint_centred
 from tui.draw.panel import Box, first_fitting, fit
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.large.tiles import MASTER_FILL, paint_tile, supports_half_blocks
 

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.details.key_copies import NO_COPIES, NodeCopy
+from cluster.observe.details.short_values import shortened
+from cluster.observe.state.nodes.liveness import has_exited
 from cluster.values.faults import FaultKind
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame
@@ -18,9 +21,6 @@ from tui.screens.overview.columns import Column, ColumnLayout
 from tui.screens.overview.figures import CUTS_ROW
 from tui.screens.overview.pictured_nodes import present_nodes
 from tui.screens.panels.cluster_picture.values import stored_value
-from tui.status.details.key_copies import NO_COPIES, NodeCopy
-from tui.status.details.short_values import shortened
-from tui.status.state.liveness import has_exited
 
 _FAULT_LABELS: Final[dict[FaultKind, tuple[str, ...]]] = {
     "delay": ("slowed down", "slow"),

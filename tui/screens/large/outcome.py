@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from cluster.observe.details.short_values import shortened
+from cluster.observe.view.format import counted, joined
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
 from tui.explain.followed import followed_copies
 from tui.scene import Scene
 from tui.screens.large.tiles import paint_centred, paint_tile, supports_half_blocks
-from tui.status.details.short_values import shortened
-from tui.view.format import counted, joined
 
 OUTCOME_ROWS: Final = 4
 """Rows for the outcome in large letters, and for its reason."""

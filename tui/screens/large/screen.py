@@ -13,11 +13,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.observe.details.key_copies import NO_COPIES, KeyCopies
+from cluster.observe.details.key_writes import KeyWrite
+from cluster.observe.state.masters import architecture_of
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame
 from tui.draw.node_layout import SPLIT_LABEL
 from tui.draw.panel import Box, fit
+from tui.draw.wrapping import wrap
 from tui.explain.caption import explain_moment
 from tui.explain.enlarged_story import enlarged_story, main_section, only_deliveries
 from tui.explain.followed import followed_copies
@@ -42,10 +46,6 @@ from tui.screens.overview.columns_panel import involved_nodes
 from tui.screens.overview.lifelines import paint_lifelines
 from tui.screens.overview.pictured_nodes import present_nodes
 from tui.screens.panels.guide_strip import paint_summary
-from tui.screens.panels.wrapping import wrap
-from tui.status.details.key_copies import NO_COPIES, KeyCopies
-from tui.status.details.key_writes import KeyWrite
-from tui.status.state.masters import architecture_of
 
 _STEP_ROWS: Final = 8
 """Rows that the cards leave for the story."""

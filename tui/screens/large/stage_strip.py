@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
 from cluster.analysis.incidents.model import IncidentStage, StageName
+from cluster.observe.details.incident_stages import incident_stages
+from cluster.observe.state.incident_accounts import IncidentAccount
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
 from tui.explain.stages import current_stage_index, stage_state, stage_titles
 from tui.scene import Scene
 from tui.screens.large.tiles import paint_centred, paint_tile, supports_half_blocks
-from tui.status.details.incident_stages import incident_stages
-from tui.status.state.incident_accounts import IncidentAccount
 
 PADDING_MAX: Final = 24
 """Maximum columns around a tile's title, including the gap to the next tile."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.observe.view.glyphs import GlyphSet, ascii_only
+from cluster.observe.view.text_width import one_char_per_cell, text_width
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, fit
-from tui.glyphs import GlyphSet, ascii_only
 from tui.scene import Scene
-from tui.view.text_width import one_char_per_cell, text_width
 
 TextAndStyle = tuple[str, str]
 FILLS: Final = {"alive": "node.bg", "suspect": "warn", "joining": "joining", "dead": "bad"}

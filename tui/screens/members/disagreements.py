@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.state.system import poll_interval_us
+from cluster.observe.view.format import counted, duration, latency
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.model import ClusterView, Disagreement
+from cluster.observe.view.text_width import text_width
 from tui.draw.frame import Frame, ScreenLink
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
-from tui.glyphs import SETS
 from tui.scene import Scene, format_clock
-from tui.status.state.incident_accounts import incident_accounts
-from tui.status.state.system import poll_interval_us
-from tui.view.format import counted, duration, latency
-from tui.view.model import ClusterView, Disagreement
-from tui.view.text_width import text_width
 
 
 def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
+from cluster.observe.view.format import joined
+from cluster.observe.view.model import Belief, ClusterView, informant
 from cluster.values.members import MemberState, NodeId, natural_sort_key
-from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
-from tui.view.format import joined
-from tui.view.model import Belief, ClusterView, informant
 
 _VERBS: Final = {
     MemberState.ALIVE: "marked {subject} as alive",

@@ -12,28 +12,28 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.state.nodes.agreement import (
+    MemberViews,
+    member_agreement,
+    suspected_by_majority,
+)
+from cluster.observe.state.nodes.node_states import node_state
+from cluster.observe.state.system import engine_info, never_responded, poll_interval_us
+from cluster.observe.view.format import counted, join_spaced, latency
+from cluster.observe.view.glyphs import SETS, convert_for_glyph_set
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.model import Belief, informant
+from cluster.observe.view.text_width import text_width
+from cluster.observe.wording.event_log import member_status_text
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, ScreenLink
 from tui.draw.panel import Box, TextVariants, first_fitting, paint_badge, paint_panel
-from tui.glyphs import SETS, convert_for_glyph_set
+from tui.draw.wrapping import wrap
 from tui.scene import Scene
 from tui.screens.members.discovery import describe_sources, discovery_steps
 from tui.screens.panels.matrix_tiles import node_labels
 from tui.screens.panels.parts import state_glyph
-from tui.screens.panels.wrapping import wrap
-from tui.status.state.agreement import MemberViews, member_agreement, suspected_by_majority
-from tui.status.state.incident_accounts import incident_accounts
-from tui.status.state.node_states import node_state
-from tui.status.state.system import (
-    engine_info,
-    never_responded,
-    poll_interval_us,
-)
-from tui.status.text.event_log import member_status_text
-from tui.view.format import counted, join_spaced, latency
-from tui.view.memo import IdentityCache
-from tui.view.model import Belief, informant
-from tui.view.text_width import text_width
 
 _TIME_WIDTH: Final = 8
 _UNREPORTED: Final = "This system doesn't report how each node found out."

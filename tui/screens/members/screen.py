@@ -6,15 +6,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.observe.state.system import engine_info
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
+from tui.screens.external.groups import group_panels_total_height, paint_membership_groups
 from tui.screens.members.disagreements import paint_disagreements_panel
 from tui.screens.members.gossip_tree import latest_membership_change, paint_gossip_tree_panel
 from tui.screens.members.node_table import node_table_height, paint_node_table
-from tui.screens.observed.groups import group_panels_total_height, paint_membership_groups
 from tui.screens.overview.membership_panel import TABLE_MIN_WIDTH
 from tui.screens.panels.matrix_tiles import (
     FIXED_ROWS,
@@ -22,7 +23,6 @@ from tui.screens.panels.matrix_tiles import (
     narrowest_matrix_width,
     paint_matrix_panel,
 )
-from tui.status.state.system import engine_info
 
 _SIDE_BY_SIDE_WIDTH: Final = 100
 _SIDE_WIDTH_MIN: Final = 44

@@ -4,26 +4,26 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.state.process_ends import short_node_name
+from cluster.observe.stories.process_rows import kind_label
+from cluster.observe.stories.traffic_ranking import TrafficRow, decoding_notice
+from cluster.observe.view.format import counted, format_bytes, short_number
+from cluster.observe.view.glyphs import SETS
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, dim_legend_entries, fit, paint_panel
-from tui.glyphs import SETS
+from tui.draw.wrapping import wrap
 from tui.scene import Scene
-from tui.screens.messages.application_story import paint_story, paint_story_border
-from tui.screens.messages.sequence_diagram import highlight_box
-from tui.screens.observed.following import (
+from tui.screens.external.following import (
     TRAFFIC_TARGET,
     click_target,
     displayed_story,
     matching_traffic,
 )
-from tui.screens.observed.table import Column, paint_table
-from tui.screens.observed.traffic import paint_links_panel
-from tui.screens.panels.wrapping import wrap
-from tui.status.state.process_ends import short_node_name
-from tui.status.stories.process_rows import kind_label
-from tui.status.stories.traffic_ranking import TrafficRow, decoding_notice
-from tui.view.format import counted, format_bytes, short_number
+from tui.screens.external.table import Column, paint_table
+from tui.screens.external.traffic import paint_links_panel
+from tui.screens.messages.application_story import paint_story, paint_story_border
+from tui.screens.messages.sequence_diagram import highlight_box
 
 _LINKS_WIDTH: Final = 56
 _LINKS_MIN_WIDTH: Final = 170

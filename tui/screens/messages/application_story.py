@@ -6,19 +6,23 @@ from collections.abc import Sequence
 from itertools import zip_longest
 from typing import Final
 
+from cluster.observe.state.process_ends import short_node_name
+from cluster.observe.stories.process_story import StoryStep, fit_story, latest_fault_time
+from cluster.observe.stories.sequence import SequenceDiagram, SequenceRow
+from cluster.observe.stories.traffic_ranking import (
+    decoding_notice,
+    rates_by_subject,
+    ticks_per_second,
+)
+from cluster.observe.view.format import counted, short_number
+from cluster.observe.view.names import ScreenName
+from cluster.observe.view.text_width import text_width
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
-from tui.names import ScreenName
 from tui.scene import Scene, format_clock
+from tui.screens.external.following import Story, displayed_story
+from tui.screens.external.table import paint_paragraphs
 from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lifelines, paint_diagram
-from tui.screens.observed.following import Story, displayed_story
-from tui.screens.observed.table import paint_paragraphs
-from tui.status.state.process_ends import short_node_name
-from tui.status.stories.process_story import StoryStep, fit_story, latest_fault_time
-from tui.status.stories.sequence import SequenceDiagram, SequenceRow
-from tui.status.stories.traffic_ranking import decoding_notice, rates_by_subject, ticks_per_second
-from tui.view.format import counted, short_number
-from tui.view.text_width import text_width
 
 _LOCAL_NOTICES: Final = (
     "messages within one node aren't visible",

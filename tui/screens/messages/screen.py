@@ -5,13 +5,20 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.facts.node import MemberChanged
+from cluster.observe.stories.sequence import has_client_request
+from cluster.observe.stories.story import CausalTrace, TraceFilter, TraceStep, concurrent_gossip
+from cluster.observe.stories.story_selection import displayed_trace, update_saved_traces
+from cluster.observe.stories.story_text import describe_step, summary_sentences, trace_title
+from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.view.format import counted, join_spaced
+from cluster.observe.view.glyphs import SETS
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, dim_legend_entries, fit, paint_panel, paste_with_click_targets
 from tui.explain.followed import find_own_read
-from tui.glyphs import SETS
 from tui.scene import Scene, format_clock
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
+from tui.screens.external.traffic import paint_traffic_screen
 from tui.screens.messages.application_screen import paint_application_screen
 from tui.screens.messages.sequence_screen import paint_picture_screen, paint_sequence_screen
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
@@ -25,22 +32,6 @@ from tui.screens.messages.true_scale import (
     paint_trace_diagram,
     symbol_colour_and_priority,
 )
-from tui.screens.observed.traffic import paint_traffic_screen
-from tui.status.stories.sequence import has_client_request
-from tui.status.stories.story import (
-    CausalTrace,
-    TraceFilter,
-    TraceStep,
-    concurrent_gossip,
-)
-from tui.status.stories.story_selection import displayed_trace, update_saved_traces
-from tui.status.stories.story_text import (
-    describe_step,
-    summary_sentences,
-    trace_title,
-)
-from tui.status.stories.trace_index import TraceIndex
-from tui.view.format import counted, join_spaced
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:

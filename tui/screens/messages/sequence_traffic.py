@@ -4,28 +4,25 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.values.members import MemberState
-from tui.draw.frame import Frame
-from tui.draw.panel import Box, first_fitting, paint_panel
-from tui.scene import Scene
-from tui.screens.observed.table import Column, paint_table
-from tui.status.details import node_detail
-from tui.status.state.agreement import is_live
-from tui.status.state.rates import (
-    current_rate,
-    format_rate,
-)
-from tui.status.state.system import engine_info
-from tui.status.text.external_systems import unavailable_reason
-from tui.view.format import (
+from cluster.observe.details import node_detail
+from cluster.observe.state.nodes.agreement import is_live
+from cluster.observe.state.rates import current_rate, format_rate
+from cluster.observe.state.system import engine_info
+from cluster.observe.view.format import (
     abbreviate_name,
     abbreviate_names,
     counted,
     format_bytes,
     latency,
 )
-from tui.view.model import NodeView
-from tui.view.series import operations_per_second
+from cluster.observe.view.model import NodeView
+from cluster.observe.view.series import operations_per_second
+from cluster.observe.wording.external_systems import unavailable_reason
+from cluster.values.members import MemberState
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.scene import Scene
+from tui.screens.external.table import Column, paint_table
 
 _NAME_COLUMNS_MAX: Final = 18
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.stories.story_list import TraceListEntry
 from tui.explain.stages import fault_label, scene_incident, stage_state, stage_titles
 from tui.scene import Scene, has_stage_pictures
-from tui.status.stories.story_list import TraceListEntry
 
 _ROLES: Final = {"finished": "good", "failed": "bad", "running": "warn"}
 

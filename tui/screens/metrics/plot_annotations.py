@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.view.glyphs import SETS, event_symbol_and_colour
+from cluster.observe.view.model import TimelineMark
+from cluster.observe.view.text_width import text_width
 from tui.draw.axis import TimeAxis, tick_interval_us
 from tui.draw.frame import Frame
 from tui.draw.panel import first_fitting
-from tui.glyphs import SETS, event_symbol_and_colour
 from tui.scene import Scene, format_clock
-from tui.status.state.incident_accounts import incident_accounts
-from tui.view.model import TimelineMark
-from tui.view.text_width import text_width
 
 _TICK_COLUMNS_MIN: Final = 13
 _KINDS: Final = ("fault", "heal", "dead", "back")

@@ -15,14 +15,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from tui.draw.axis import linear_axis, logarithmic_axis
-from tui.scene import Scene
-from tui.screens.metrics.plot_annotations import EmptyPeriod
-from tui.screens.metrics.plot_pane import PlotLine, PlotPane
-from tui.status.details import metrics
-from tui.status.details.metrics import SPAN_US, Curve, PlotName
-from tui.status.details.node_detail import bytes_sent_per_second, stored_hint_count
-from tui.status.state.rates import (
+from cluster.observe.details import metrics
+from cluster.observe.details.metrics import SPAN_US, Curve, PlotName
+from cluster.observe.details.node_detail import bytes_sent_per_second, stored_hint_count
+from cluster.observe.state.rates import (
     complete_slots,
     counts_saved_writes,
     format_latency,
@@ -31,10 +27,14 @@ from tui.status.state.rates import (
     served_per_second,
     total_series,
 )
-from tui.status.state.system import engine_info
-from tui.status.text.external_systems import unavailable_reason
-from tui.view.format import format_bytes
-from tui.view.series import TimeSlots
+from cluster.observe.state.system import engine_info
+from cluster.observe.view.format import format_bytes
+from cluster.observe.view.series import TimeSlots
+from cluster.observe.wording.external_systems import unavailable_reason
+from tui.draw.axis import linear_axis, logarithmic_axis
+from tui.scene import Scene
+from tui.screens.metrics.plot_annotations import EmptyPeriod
+from tui.screens.metrics.plot_pane import PlotLine, PlotPane
 
 NO_REQUESTS: Final = "No client requests in the last minute."
 _RESIDENT_BYTES: Final = attrgetter("resident_bytes")

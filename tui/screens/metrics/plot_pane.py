@@ -23,10 +23,12 @@ from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
 
+from cluster.observe.view.glyphs import GlyphSet
+from cluster.observe.view.memo import IdentityCache
 from tui.draw.axis import TimeAxis, ValueAxis, linear_axis_for_rows, logarithmic_axis_for_rows
 from tui.draw.frame import DOTS_X, DotRaster, Frame
 from tui.draw.panel import Box, fit, paint_panel
-from tui.glyphs import GlyphSet
+from tui.draw.wrapping import wrap
 from tui.scene import Scene
 from tui.screens.metrics.plot_annotations import (
     EmptyPeriod,
@@ -35,8 +37,6 @@ from tui.screens.metrics.plot_annotations import (
     paint_fault_lines,
     paint_time_ticks,
 )
-from tui.screens.panels.wrapping import wrap
-from tui.view.memo import IdentityCache
 
 # --- curves ---------------------------------------------------------------------------------------
 

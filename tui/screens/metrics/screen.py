@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.observe.details.metrics import PLOT_TARGET_PREFIX, PlotName
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.scene import Scene
@@ -16,7 +17,6 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.metrics.plot_contents import build_charts
 from tui.screens.metrics.plot_pane import PlotPane, paint_pane, render_canvas
-from tui.status.details.metrics import PLOT_TARGET_PREFIX, PlotName
 
 _EMPTY_CHART_ROWS: Final = 3
 _CHART_ROWS_MIN: Final = 4

@@ -4,26 +4,26 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cluster.values.snapshot import RunningApplication, SupervisedProcess
-from tui.draw.frame import APPLICATION, Frame
-from tui.draw.panel import Box, fit, paint_panel
-from tui.glyphs import SETS
-from tui.scene import Scene
-from tui.screens.chrome.layout import body_box
-from tui.screens.chrome.painter import paint_chrome
-from tui.screens.node.screen import displayed_node
-from tui.screens.panels.parts import MAILBOX_LONG
-from tui.screens.panels.wrapping import wrap, wrap_items
-from tui.status.details.applications import (
+from cluster.observe.details.applications import (
     TreeLine,
     find_application,
     supervised_applications,
     supervision_tree_lines,
 )
-from tui.status.details.node_detail import summarize_node
-from tui.status.state.agreement import is_live
-from tui.view.format import counted
-from tui.view.model import NodeView
+from cluster.observe.details.node_detail import summarize_node
+from cluster.observe.state.nodes.agreement import is_live
+from cluster.observe.view.format import counted
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.model import NodeView
+from cluster.values.snapshot import RunningApplication, SupervisedProcess
+from tui.draw.frame import APPLICATION, Frame
+from tui.draw.panel import Box, fit, paint_panel
+from tui.draw.wrapping import wrap, wrap_items
+from tui.scene import Scene
+from tui.screens.chrome.layout import body_box
+from tui.screens.chrome.painter import paint_chrome
+from tui.screens.node.screen import displayed_node
+from tui.screens.panels.parts import MAILBOX_LONG
 
 _SIDE_BY_SIDE_WIDTH: Final = 120
 _FIGURES_WIDTH: Final = 38

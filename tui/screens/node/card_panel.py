@@ -11,6 +11,10 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.state.nodes.agreement import is_live
+from cluster.observe.state.system import reports_metric
+from cluster.observe.view.format import age
+from cluster.observe.view.model import NodeView
 from cluster.values.members import UNKNOWN_ADDRESS
 from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
 from tui.draw.frame import Frame
@@ -21,10 +25,6 @@ from tui.scene import Scene
 from tui.screens.node.data_panel import LabelledValue, paint_fields, storage_fields, wrap_fields
 from tui.screens.overview.cards import card_labels, paint_cards
 from tui.screens.overview.columns import Column, ColumnLayout
-from tui.status.state.agreement import is_live
-from tui.status.state.system import reports_metric
-from tui.view.format import age
-from tui.view.model import NodeView
 
 _WIDE: Final = 100
 _CARD_FROM_WIDTH: Final = 60

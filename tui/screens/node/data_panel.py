@@ -5,29 +5,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from cluster.analysis.node_problems import is_disk_low
 from cluster.config import NEVER_US, MembershipConfig
 from cluster.facts.node import SuspicionEvidence
-from cluster.membership.suspicion import suspicion_timeout_us
-from cluster.values.members import MemberState
-from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
-from tui.draw.frame import Frame
-from tui.draw.panel import Box, fit, paint_panel
-from tui.explain.forecast import reported_config
-from tui.scene import Scene
-from tui.screens.panels.wrapping import wrap
-from tui.status.details.detail_labels import display_label
-from tui.status.details.node_detail import (
-    partitions_by_replica_rank,
-    room_count_and_names,
-)
-from tui.status.state.agreement import is_live
-from tui.status.state.hint_backlogs import pending_hints
-from tui.status.state.masters import architecture_of
-from tui.status.state.placement import members_without_partitions
-from tui.status.state.rates import qualify_total
-from tui.status.state.system import reports_metric
-from tui.view.format import (
+from cluster.observe.details.detail_labels import display_label
+from cluster.observe.details.node_detail import partitions_by_replica_rank, room_count_and_names
+from cluster.observe.state.data.hint_backlogs import pending_hints
+from cluster.observe.state.data.placement import members_without_partitions
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.state.nodes.agreement import is_live
+from cluster.observe.state.rates import qualify_total
+from cluster.observe.state.system import reports_metric
+from cluster.observe.view.format import (
     age,
     counted,
     duration,
@@ -36,8 +24,17 @@ from tui.view.format import (
     format_ring_share,
     join_spaced,
 )
-from tui.view.model import NodeView
-from tui.view.text_width import text_width
+from cluster.observe.view.model import NodeView
+from cluster.observe.view.text_width import text_width
+from cluster.protocol.membership.suspicion import suspicion_timeout_us
+from cluster.protocol.node_problems import is_disk_low
+from cluster.values.members import MemberState
+from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, fit, paint_panel
+from tui.draw.wrapping import wrap
+from tui.explain.forecast import reported_config
+from tui.scene import Scene
 
 _LABEL_WIDTH: Final = 16
 """Columns for the longest label beside the card and the gap after it."""

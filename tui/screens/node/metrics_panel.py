@@ -6,17 +6,9 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
-from cluster.values.snapshot import ReportedFigure
-from tui.draw.frame import ColourRole, Frame
-from tui.draw.panel import Box, paint_panel
-from tui.draw.sparkline import paint_sparkline, sparkline_text
-from tui.draw.stretch import TimeBuckets, history_buckets, stretch_to_width
-from tui.glyphs import SETS
-from tui.scene import Scene
-from tui.screens.node.data_panel import LabelledValue, paint_fields
-from tui.status.details import node_detail
-from tui.status.state.agreement import is_live
-from tui.status.state.rates import (
+from cluster.observe.details import node_detail
+from cluster.observe.state.nodes.agreement import is_live
+from cluster.observe.state.rates import (
     ALL_KINDS,
     Rate,
     complete_slots,
@@ -26,9 +18,17 @@ from tui.status.state.rates import (
     latency_series,
     slot_latency,
 )
-from tui.status.state.system import engine_info, reports_metric
-from tui.view.model import NodeView
-from tui.view.series import Series, max_across_series, node_series, sparkline_slots
+from cluster.observe.state.system import engine_info, reports_metric
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.model import NodeView
+from cluster.observe.view.series import Series, max_across_series, node_series, sparkline_slots
+from cluster.values.snapshot import ReportedFigure
+from tui.draw.frame import ColourRole, Frame
+from tui.draw.panel import Box, paint_panel
+from tui.draw.sparkline import paint_sparkline, sparkline_text
+from tui.draw.stretch import TimeBuckets, history_buckets, stretch_to_width
+from tui.scene import Scene
+from tui.screens.node.data_panel import LabelledValue, paint_fields
 
 _LABEL_WIDTH: Final = 13
 _VALUE_WIDTH: Final = 7

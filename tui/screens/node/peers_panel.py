@@ -8,18 +8,18 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.details.node_detail import LinkTraffic, link_traffic
+from cluster.observe.state.nodes.agreement import is_live
+from cluster.observe.state.system import reports_metric
+from cluster.observe.view.format import age, counted
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.model import NodeView
 from cluster.values.members import MemberState
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, fit, paint_panel
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.matrix_tiles import node_labels
 from tui.screens.panels.parts import state_glyph
-from tui.status.details.node_detail import LinkTraffic, link_traffic
-from tui.status.state.agreement import is_live
-from tui.status.state.system import reports_metric
-from tui.view.format import age, counted
-from tui.view.model import NodeView
 
 LATE_US: Final = 1_500_000
 """Time without a message from a node after which the delay is highlighted."""

@@ -7,11 +7,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from cluster.observe.view.format import format_bytes, short_number
 from cluster.values.snapshot import ProcessRow
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.screens.panels.parts import MAILBOX_LONG
-from tui.view.format import format_bytes, short_number
 
 PROCESSES_HEIGHT_MIN: Final = 9
 _RANKINGS: Final[tuple[tuple[str, Callable[[ProcessRow], int]], ...]] = (

@@ -9,12 +9,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.observe.details.node_detail import summarize_node
+from cluster.observe.state.system import engine_info
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.model import EventLine, NodeView
+from cluster.observe.wording.event_rows import EventRow, merge_lines_of
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, RemainingBox, fit, paint_panel
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
+from tui.screens.external.ranges import paint_node_rings_panel
 from tui.screens.node.card_panel import paint_card_panel
 from tui.screens.node.data_panel import (
     LabelledValue,
@@ -26,13 +32,7 @@ from tui.screens.node.data_panel import (
 from tui.screens.node.metrics_panel import paint_metrics_panel, reported_metrics
 from tui.screens.node.peers_panel import paint_peers_panel
 from tui.screens.node.processes_panel import PROCESSES_HEIGHT_MIN, paint_processes_panel
-from tui.screens.observed.ranges import paint_node_rings_panel
 from tui.screens.panels.event_list import paint_event_rows
-from tui.status.details.node_detail import summarize_node
-from tui.status.state.system import engine_info
-from tui.status.text.event_rows import EventRow, merge_lines_of
-from tui.view.memo import IdentityCache
-from tui.view.model import EventLine, NodeView
 
 _WIDE: Final = 100
 _LABEL_WIDTH: Final = 6

@@ -10,18 +10,18 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import Final
 
-from cluster.values.findings import Finding
+from cluster.observe.health.advice.advice_step import applicable_steps
+from cluster.observe.health.advice.discards import discard_advice
+from cluster.observe.health.findings import assess_health
+from cluster.observe.state.system import is_inspected
+from cluster.observe.view.format import capitalized, counted
+from cluster.values.observer.findings import Finding
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
+from tui.draw.wrapping import wrap, wrap_step
 from tui.explain.lasting import lasting_advice
 from tui.scene import Scene
 from tui.screens.overview.diagnosis_panel import needs_operator
-from tui.screens.panels.wrapping import wrap, wrap_step
-from tui.status.details.advice_step import applicable_steps
-from tui.status.details.discards import discard_advice
-from tui.status.health.findings import assess_health
-from tui.status.state.system import is_inspected
-from tui.view.format import capitalized, counted
 
 _ROWS_MAX: Final = 4
 _MARK: Final = "→ "

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from cluster.observe.view.text_width import text_width
 from cluster.values.members import NodeId
 from tui.draw.panel import Box
 from tui.explain.ring_state import fitting_node_labels, ring_state, short_node_labels
 from tui.scene import Scene
 from tui.screens.overview.pictured_nodes import PicturedNodes, present_nodes
 from tui.screens.panels.parts import filtered_nodes
-from tui.view.text_width import text_width
 
 PITCH_MIN: Final = 8
 """Cells of the narrowest column, including the gap before its card."""

@@ -12,15 +12,34 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.values.findings import Finding
+from cluster.observe.health.advice.advice import advice_steps, operator_advice
+from cluster.observe.health.advice.discards import discard_findings
+from cluster.observe.health.alarms import is_member_state
+from cluster.observe.health.cluster_state import cluster_state
+from cluster.observe.health.findings import assess_health
+from cluster.observe.health.statements import long_text
+from cluster.observe.state.nodes.agreement import member_agreement
+from cluster.observe.state.observed import (
+    format_count,
+    group_agreement_text,
+    ring_name,
+    ring_to_display,
+    skipped_text,
+)
+from cluster.observe.state.system import engine_info, is_inspected
+from cluster.observe.view.format import abbreviate_name, capitalized, counted
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.text_width import text_width
+from cluster.observe.wording.external_systems import repair_conditions_and_actions
+from cluster.values.observer.findings import Finding
 from tui.draw.frame import ColourRole, Frame, HitTarget, ScreenLink, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
+from tui.draw.wrapping import wrap_step
 from tui.explain.forecast import upcoming_events
 from tui.explain.ring_state import short_node_labels
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
-from tui.screens.observed.picture import (
+from tui.screens.external.picture import (
     current_availability,
     is_diagram_worth_showing,
     ring_status_label,
@@ -28,26 +47,7 @@ from tui.screens.observed.picture import (
 from tui.screens.panels.links import link_for_finding
 from tui.screens.panels.members_table import node_details
 from tui.screens.panels.parts import filtered_nodes
-from tui.screens.panels.wrapping import wrap_step
 from tui.screens.sheets.sheet import paint_scrolling_popup, wrap_styled
-from tui.status.details.advice import advice_steps, operator_advice
-from tui.status.details.discards import discard_findings
-from tui.status.health.alarms import is_member_state
-from tui.status.health.cluster_state import cluster_state
-from tui.status.health.findings import assess_health
-from tui.status.health.statements import long_text
-from tui.status.state.agreement import member_agreement
-from tui.status.state.observed import (
-    format_count,
-    group_agreement_text,
-    ring_name,
-    ring_to_display,
-    skipped_text,
-)
-from tui.status.state.system import engine_info, is_inspected
-from tui.status.text.external_systems import repair_conditions_and_actions
-from tui.view.format import abbreviate_name, capitalized, counted
-from tui.view.text_width import text_width
 
 _STEP_MARK: Final = ("  → ", "accent")
 _OPENING: Final = re.compile(r"(?<=\w)\((?!\))")

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from cluster.observe.stories.sequence import CLIENT
+from cluster.observe.stories.sequence_row import UNFINISHED_HEADS
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.text_width import text_width
 from tui.draw.frame import CellStyle, Frame, intern_style
 from tui.draw.panel import Box, first_fitting, fit
 from tui.explain.write_steps import Step, has_client
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import highlight_box
 from tui.screens.overview.cards import header_style
@@ -20,9 +23,6 @@ from tui.screens.overview.step_labels import (
     spans_of,
 )
 from tui.screens.overview.step_rows import BLANK
-from tui.status.stories.sequence import CLIENT
-from tui.status.stories.sequence_row import UNFINISHED_HEADS
-from tui.view.text_width import text_width
 
 
 def paint_lifelines(

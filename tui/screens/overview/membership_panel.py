@@ -10,15 +10,23 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.observe.health.absences import down_or_unreachable
+from cluster.observe.state.nodes.agreement import is_live, member_agreement
+from cluster.observe.state.nodes.connection import is_disconnected
+from cluster.observe.state.nodes.node_states import node_states
+from cluster.observe.state.observed import NOT_INSPECTED, is_adapter_detached
+from cluster.observe.state.system import engine_info
+from cluster.observe.view.format import counted, duration
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.names import ScreenName
+from cluster.observe.view.text_width import text_width
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, NextColumn, ScreenLink, StyledSpan, StyledText, StyledVariants
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.explain.claims import check_read_write_guarantees
 from tui.explain.ring_state import LABEL_WIDTH, sides_in_order
-from tui.glyphs import SETS
-from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.observed.process_tags import name_counts
+from tui.screens.external.process_tags import name_counts
 from tui.screens.panels.members_table import (
     MemberRows,
     current_master_cell,
@@ -30,14 +38,6 @@ from tui.screens.panels.members_table import (
     summarize_members,
 )
 from tui.screens.panels.parts import filtered_nodes, hidden_rows_text, paint_master_symbol
-from tui.status.health.absences import down_or_unreachable
-from tui.status.state.agreement import is_live, member_agreement
-from tui.status.state.connection import is_disconnected
-from tui.status.state.node_states import node_states
-from tui.status.state.observed import NOT_INSPECTED, is_adapter_detached
-from tui.status.state.system import engine_info
-from tui.view.format import counted, duration
-from tui.view.text_width import text_width
 
 TABLE_MIN_WIDTH: Final = 54
 """Panel width in columns from which the table with a header is used."""

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import NamedTuple, cast
 
+from cluster.observe.state.masters import master_role
+from cluster.observe.state.nodes.node_states import Cause, NodeState, StateName
+from cluster.observe.view.episodes.model import ClusterSnapshot, MasterRole
 from cluster.values.members import NodeId
 from tui.explain.ring_state import ring_state
 from tui.scene import Scene
-from tui.status.state.masters import master_role
-from tui.status.state.node_states import Cause, NodeState, StateName
-from tui.view.episodes.model import ClusterSnapshot, MasterRole
 
 
 class PicturedNodes(NamedTuple):

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.state.data.placement_rule import Ranking, partition_ranking
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
+from tui.draw.wrapping import wrap
 from tui.explain.ring_state import ring_state
 from tui.scene import Scene
 from tui.screens.panels.score_bars import paint_score_bars
-from tui.screens.panels.wrapping import wrap
 from tui.screens.ring.hash_marks import hashed_location
-from tui.status.state.placement_rule import Ranking, partition_ranking
 
 _EXPLANATIONS: Final = (
     "Any node can compute a score: hash(partition, node).",

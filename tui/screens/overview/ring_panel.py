@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.text_width import text_width
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paste_with_click_targets
 from tui.draw.ring_band import RingGeometry, draw_ring
@@ -21,8 +23,6 @@ from tui.screens.ring.band_panel import paint_partition_mark, with_even_thicknes
 from tui.screens.ring.owner_bars import bars_legend, lay_out_bars, paint_owner_bars
 from tui.screens.ring.partition_list import ListedRing, key_row_height, paint_key_row
 from tui.screens.ring.share_bar import NodeShare, node_shares
-from tui.view.memo import IdentityCache
-from tui.view.text_width import text_width
 
 _BESIDE_WIDTH_MIN: Final = 22
 """Columns that the legend needs beside the band."""

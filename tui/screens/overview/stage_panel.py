@@ -6,6 +6,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.analysis.incidents.model import StageName
+from cluster.observe.details.incident_stages import incident_stages
+from cluster.observe.details.key_copies import NO_COPIES, KeyCopies, snapshot_copies
+from cluster.observe.state.incident_accounts import IncidentAccount
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
 from tui.explain.chapter_story import offset_text, step_time
@@ -29,9 +32,6 @@ from tui.screens.overview.pictured_nodes import (
 )
 from tui.screens.overview.step_rows import fitted, most_detailed, spread
 from tui.screens.overview.story_rows import rows_needed
-from tui.status.details.incident_stages import incident_stages
-from tui.status.details.key_copies import NO_COPIES, KeyCopies, snapshot_copies
-from tui.status.state.incident_accounts import IncidentAccount
 
 _WIDTH_MIN: Final = 20
 _STEP_ROWS_MIN: Final = 2

@@ -13,13 +13,13 @@ from collections.abc import Container, Iterator, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
+from cluster.observe.stories.sequence import CLIENT
+from cluster.observe.view.format import counted
+from cluster.observe.view.text_width import text_width
 from tui.draw.frame import CellStyle
 from tui.draw.panel import first_fitting, fit
 from tui.explain.write_steps import Link, Remark, Step
 from tui.screens.overview.columns import Column, ColumnLayout
-from tui.status.stories.sequence import CLIENT
-from tui.view.format import counted
-from tui.view.text_width import text_width
 
 CLIENT_LABEL: Final = " client "
 _BAND: Final = "bar.bg"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from cluster.observe.view.format import with_labels
 from tui.explain.write_steps import (
     Remark,
     Step,
@@ -20,7 +21,6 @@ from tui.screens.overview.step_labels import (
     spans_of,
     with_remark_on_arrow,
 )
-from tui.view.format import with_labels
 
 BLANK: Final = Step()
 _TALL_FROM: Final = 18

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.observe.stories.story_playback import PLAY_US, ROW_US
+from cluster.observe.view.format import capitalized
+from cluster.observe.view.memo import IdentityCache
 from tui.explain.chapter_story import Section
 from tui.explain.pictured_story import PicturedStory
 from tui.explain.write_steps import Step
@@ -12,9 +15,6 @@ from tui.scene import Scene
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.step_labels import margin_width
 from tui.screens.overview.step_rows import BLANK, condensed, fitted, most_detailed, spread
-from tui.status.stories.story_playback import PLAY_US, ROW_US
-from tui.view.format import capitalized
-from tui.view.memo import IdentityCache
 
 ROWS_MIN: Final = 5
 """Rows that the steps of a usual write need when they are condensed."""

@@ -14,8 +14,17 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.facts.observer import WritesAudited
+from cluster.observe.health.findings import assess_health
+from cluster.observe.state.assessment import assess
+from cluster.observe.state.data.client_writes import audit_gap, describe_state, failed_write_counts
+from cluster.observe.state.data.losses import write_audit_ran_before_recovery
+from cluster.observe.view.clients import PERIODS_MAX, ClientLane
+from cluster.observe.view.format import duration, short_number
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.text_width import text_width
 from cluster.values.members import NodeId, natural_sort_key
-from cluster.values.writes import WriteSpan
+from cluster.values.observer.writes import WriteSpan
 from tui.draw.axis import TimeAxis
 from tui.draw.frame import ColourRole, Frame, StyledSpan, StyledText
 from tui.draw.outcome_strip import (
@@ -27,16 +36,7 @@ from tui.draw.outcome_strip import (
 )
 from tui.draw.panel import Box, TextVariants, paint_panel
 from tui.explain.ring_state import node_labels
-from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.status.health.findings import assess_health
-from tui.status.state.assessment import assess
-from tui.status.state.client_writes import audit_gap, describe_state, failed_write_counts
-from tui.status.state.losses import write_audit_ran_before_recovery
-from tui.view.clients import PERIODS_MAX, ClientLane
-from tui.view.format import duration, short_number
-from tui.view.model import ClusterView
-from tui.view.text_width import text_width
 
 LANES_MAX: Final = 6
 """Number of lanes for which a screen makes room. Further nodes share the last lane."""

@@ -9,14 +9,14 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from cluster.values.findings import Finding
+from cluster.observe.health.table import rule_for
+from cluster.observe.view.format import NAME, StatusLine
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.names import ScreenName
 from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
 from tui.draw.frame import ScreenLink
-from tui.keys import SCREENS
-from tui.names import ScreenName
-from tui.status.health.table import rule_for
-from tui.view.format import NAME, StatusLine
-from tui.view.model import ClusterView
+from tui.keymap import SCREENS
 
 FIGURE: Final = re.compile(
     r"(?<![\w.@-])(?!\d+(?:\.\d+){3})"

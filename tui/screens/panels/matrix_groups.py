@@ -10,15 +10,15 @@ from typing import Final
 
 from msgspec import Struct
 
+from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
+from cluster.observe.view.format import age, counted, join_spaced
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.text_width import text_width
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, fit
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.parts import state_glyph
-from tui.status.state.agreement import MemberViews, member_agreement
-from tui.view.format import age, counted, join_spaced
-from tui.view.text_width import text_width
 
 _ROUND_SIZES: Final = (1, 2, 5, 10, 20, 25, 50, 100, 250, 500, 1_000)
 _WORST_FIRST: Final = (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED, MemberState.LEFT)

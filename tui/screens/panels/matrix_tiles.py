@@ -5,25 +5,29 @@ from __future__ import annotations
 from string import ascii_letters
 from typing import Final, NamedTuple
 
+from cluster.observe.state.assessment import assess
+from cluster.observe.state.data.coverage import has_left
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.state.nodes.agreement import (
+    MemberViews,
+    disagrees_with_majority,
+    member_agreement,
+)
+from cluster.observe.state.nodes.liveness import announced_stops
+from cluster.observe.state.nodes.member_views import agreeing_peer_counts
+from cluster.observe.state.system import engine_info, has_suspect_state
+from cluster.observe.view.format import abbreviate_name, abbreviate_names, join_spaced
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.model import NodeView
+from cluster.observe.view.text_width import clip, fitting_suffix, text_width
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledText, StyledVariants
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.explain.ring_state import sides_in_order
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.matrix_groups import paint_grouped_matrix
 from tui.screens.panels.members_table import current_master_cell
 from tui.screens.panels.parts import node_name_colour, paint_master_symbol, state_glyph
-from tui.status.state.agreement import MemberViews, disagrees_with_majority, member_agreement
-from tui.status.state.assessment import assess
-from tui.status.state.coverage import has_left
-from tui.status.state.liveness import announced_stops
-from tui.status.state.masters import architecture_of
-from tui.status.state.member_views import agreeing_peer_counts
-from tui.status.state.system import engine_info, has_suspect_state
-from tui.view.format import abbreviate_name, abbreviate_names, join_spaced
-from tui.view.model import NodeView
-from tui.view.text_width import clip, fitting_suffix, text_width
 
 FIXED_ROWS: Final = 3
 """Rows of the panel besides the tiles: the border and the column names."""

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from cluster.observe.state.nodes.agreement import is_live
+from cluster.observe.view.format import counted, joined
+from cluster.observe.view.model import NodeView
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledVariants
 from tui.draw.panel import Box, first_fitting, paint_panel
@@ -13,9 +16,6 @@ from tui.explain.ring_state import (
     ring_state,
 )
 from tui.scene import Scene
-from tui.status.state.agreement import is_live
-from tui.view.format import counted, joined
-from tui.view.model import NodeView
 
 
 def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:

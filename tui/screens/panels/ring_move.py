@@ -6,10 +6,10 @@ move between old nodes, and only the Ring tab's explanation of the join counts t
 
 from __future__ import annotations
 
+from cluster.observe.state.data.placement import RingDiff
+from cluster.observe.view.format import joined, with_labels, with_verb
 from tui.explain.ring_state import ring_state, short_node_labels
 from tui.scene import Scene
-from tui.status.state.placement import RingDiff
-from tui.view.format import joined, with_labels, with_verb
 
 
 def _is_join(move: RingDiff) -> bool:

@@ -10,15 +10,15 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.state.data.placement_rule import NodeScore, Outcome, Ranking
+from cluster.observe.view.format import counted
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.text_width import text_width
 from cluster.values.members import natural_sort_key
 from tui.draw.frame import Frame, StyledVariants
 from tui.draw.panel import Box, first_fitting
 from tui.explain.ring_state import ring_state, short_node_labels
-from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.status.state.placement_rule import NodeScore, Outcome, Ranking
-from tui.view.format import counted
-from tui.view.text_width import text_width
 
 _OUTCOMES: Final[dict[Outcome, StyledVariants]] = {
     "replica": (["replica"], "good"),

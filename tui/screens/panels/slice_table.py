@@ -9,6 +9,10 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from cluster.observe.state.assessment import assess
+from cluster.observe.state.data.placement import PartitionLocation, RingDiff, partitions_by_node
+from cluster.observe.view.format import counted
+from cluster.observe.view.text_width import text_width
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import CellStyle, Frame, StyledText
@@ -28,10 +32,6 @@ from tui.screens.panels.sliced_ring import (
     replica_symbol,
     sliced_ring,
 )
-from tui.status.state.assessment import assess
-from tui.status.state.placement import PartitionLocation, RingDiff, partitions_by_node
-from tui.view.format import counted
-from tui.view.text_width import text_width
 
 _COUNT_WIDTH: Final = len(" 8 replicas (+8)")
 _SHORT_COUNT_WIDTH: Final = len(" 8 (+8)")

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import Final, Literal, NamedTuple
 
+from cluster.observe.state.data.placement import RingDiff, locate_partition
+from cluster.observe.view.glyphs import SETS, GlyphSet
+from cluster.observe.view.memo import IdentityCache
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.explain.ring_state import (
     owners_on_other_netsplit_sides,
     ring_state,
 )
-from tui.glyphs import SETS, GlyphSet
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.ring_status import lagging_nodes
 from tui.screens.panels.cluster_picture.summary import failed_nodes
-from tui.status.state.placement import RingDiff, locate_partition
-from tui.view.memo import IdentityCache
 
 ReplicaState = Literal["down", "new", "doubtful", "lagging", "up"]
 

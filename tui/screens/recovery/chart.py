@@ -10,11 +10,18 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import IncidentStage
-from cluster.values.observed import NodeRecovery, RecoveryStage
+from cluster.observe.state.incident_accounts import IncidentAccount
+from cluster.observe.state.nodes.connection import observed_until
+from cluster.observe.state.observed import stage_progress_text
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.series import max_across_series
+from cluster.observe.wording.incident_summary import qualify_duration
+from cluster.values.observer.observed import NodeRecovery, RecoveryStage
 from tui.draw.axis import TICK_SPACING, TimeAxis, paint_ticks, tick_columns
 from tui.draw.frame import Frame, ScreenLink
 from tui.draw.panel import INVERTED, Box, OmittedCount, first_fitting, fit
 from tui.draw.sparkline import sparkline_text
+from tui.draw.wrapping import fit_sentence
 from tui.explain.stages import (
     ended_before_first_poll,
     remaining_replicas,
@@ -24,16 +31,14 @@ from tui.explain.stages import (
     stage_titles,
 )
 from tui.explain.stages import format_stage_duration as stage_duration
-from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.observed.recovery import (
+from tui.screens.external.recovery import (
     MANUAL,
     ROLES,
     format_stage_duration,
     merge_in_recovery_stages,
     stage_state_symbol,
 )
-from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.details import (
     describe_stage_status,
 )
@@ -44,11 +49,6 @@ from tui.screens.recovery.figures import (
     incident_time_axis,
 )
 from tui.screens.recovery.stage_selection import stage_click_target
-from tui.status.state.connection import observed_until
-from tui.status.state.incident_accounts import IncidentAccount
-from tui.status.state.observed import stage_progress_text
-from tui.status.text.incident_summary import qualify_duration
-from tui.view.series import max_across_series
 
 AXIS_MIN: Final = 16
 """Columns that the axis keeps before any optional column is shown."""

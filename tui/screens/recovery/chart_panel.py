@@ -5,6 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage
+from cluster.observe.state.incident_accounts import IncidentAccount
+from cluster.observe.state.system import poll_interval_us
+from cluster.observe.view.format import counted, duration
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, dim_legend_entries, paint_panel
 from tui.explain.stages import (
@@ -12,11 +15,8 @@ from tui.explain.stages import (
 )
 from tui.scene import Scene, format_clock
 from tui.screens.chrome.footer import format_key_label
-from tui.screens.observed.recovery import find_recovery
+from tui.screens.external.recovery import find_recovery
 from tui.screens.recovery.chart import paint_chart
-from tui.status.state.incident_accounts import IncidentAccount
-from tui.status.state.system import poll_interval_us
-from tui.view.format import counted, duration
 
 BORDER_AND_HEADING_ROWS: Final = 3
 

@@ -5,19 +5,19 @@ from __future__ import annotations
 from itertools import accumulate
 from typing import Final
 
+from cluster.observe.state.assessment import assess
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.memo import IdentityCache
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
+from tui.draw.wrapping import wrap
 from tui.explain.claims import (
     GuaranteeResult,
     audit_result,
     check_guarantees,
 )
-from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.sides import paint_lines
-from tui.status.state.assessment import assess
-from tui.view.memo import IdentityCache
 
 _MEASURED: Final = IdentityCache[list[GuaranteeResult]](1)
 """The checks of the current frame, whose layout counts them before they are painted."""

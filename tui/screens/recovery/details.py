@@ -5,24 +5,24 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage
-from tui.draw.frame import StyledVariants
-from tui.explain.ring_state import master_role_name
-from tui.explain.stages import remaining_replicas, suggest_remedy
-from tui.scene import Scene
-from tui.status.state.agreement import DEAD, REMOVED, member_agreement
-from tui.status.state.assessment import assess
-from tui.status.state.incident_accounts import (
+from cluster.observe.state.assessment import assess
+from cluster.observe.state.incident_accounts import (
     REPLACED,
     IncidentAccount,
     incident_accounts,
     unresolved_incidents,
 )
-from tui.status.state.masters import architecture_of
-from tui.status.state.rates import qualify_total
-from tui.status.state.system import engine_info, has_suspect_state
-from tui.status.text.incident_summary import has_partial_figures, stage_count_text_and_verb
-from tui.status.text.stage_text import TERMS, describe_stage_blocker, stop_texts
-from tui.view.format import with_verb
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.state.nodes.agreement import DEAD, REMOVED, member_agreement
+from cluster.observe.state.rates import qualify_total
+from cluster.observe.state.system import engine_info, has_suspect_state
+from cluster.observe.view.format import with_verb
+from cluster.observe.wording.incident_summary import has_partial_figures, stage_count_text_and_verb
+from cluster.observe.wording.stage_text import TERMS, describe_stage_blocker, stop_texts
+from tui.draw.frame import StyledVariants
+from tui.explain.ring_state import master_role_name
+from tui.explain.stages import remaining_replicas, suggest_remedy
+from tui.scene import Scene
 
 _BRIEF_WAITS: Final = {
     "reconnection": "waiting for a connection",

@@ -9,24 +9,24 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.values.observed import RecoveryStage
-from tui.draw.axis import TimeAxis
-from tui.scene import Scene
-from tui.status.state.connection import observed_until
-from tui.status.state.coverage import most_common_ring
-from tui.status.state.incident_accounts import IncidentAccount
-from tui.status.state.masters import architecture_of
-from tui.status.state.rates import (
+from cluster.observe.state.data.coverage import most_common_ring
+from cluster.observe.state.incident_accounts import IncidentAccount
+from cluster.observe.state.masters import architecture_of
+from cluster.observe.state.nodes.connection import observed_until
+from cluster.observe.state.rates import (
     complete_slots,
     counts_saved_writes,
     format_rate,
     saved_and_failed_writes,
 )
-from tui.status.state.system import engine_info
-from tui.view.format import counted, format_partitions
-from tui.view.memo import IdentityCache
-from tui.view.model import MOMENT_US, ClusterSample
-from tui.view.series import POLLED_GAP_US, Series, TimeSlots, fill_gaps
+from cluster.observe.state.system import engine_info
+from cluster.observe.view.format import counted, format_partitions
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.model import MOMENT_US, ClusterSample
+from cluster.observe.view.series import POLLED_GAP_US, Series, TimeSlots, fill_gaps
+from cluster.values.observer.observed import RecoveryStage
+from tui.draw.axis import TimeAxis
+from tui.scene import Scene
 
 SPANS_S: Final = (2, 3, 4, 5, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100, 120, 180, 240, 300)
 _GRAPH_COUNTS: Final = IdentityCache[int](2)

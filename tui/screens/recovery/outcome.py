@@ -5,8 +5,19 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage
+from cluster.observe.state.data.client_writes import read_back_result
+from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
+from cluster.observe.state.nodes.node_states import node_states
+from cluster.observe.view.text_width import text_width
+from cluster.observe.wording.incident_summary import (
+    headline,
+    missing_data_text,
+    summary,
+    time_since_failure,
+)
 from tui.draw.frame import Frame, ScreenLink, StyledSpan, StyledText, StyledVariants
 from tui.draw.panel import Box, paint_panel
+from tui.draw.wrapping import fit_sentence, wrap
 from tui.explain.claims import GuaranteeResult
 from tui.explain.stages import (
     current_stage_index,
@@ -15,19 +26,8 @@ from tui.explain.stages import (
     stage_titles,
 )
 from tui.scene import Scene, format_clock
-from tui.screens.panels.wrapping import fit_sentence, wrap
 from tui.screens.recovery.checks import displayed_checks
 from tui.screens.recovery.sides import paint_lines
-from tui.status.state.client_writes import read_back_result
-from tui.status.state.incident_accounts import IncidentAccount, incident_accounts
-from tui.status.state.node_states import node_states
-from tui.status.text.incident_summary import (
-    headline,
-    missing_data_text,
-    summary,
-    time_since_failure,
-)
-from tui.view.text_width import text_width
 
 INTRODUCTION: Final = (
     "When a node stops responding, this tab follows the cluster's recovery and measures each "

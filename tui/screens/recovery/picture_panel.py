@@ -5,6 +5,10 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage
+from cluster.observe.state.incident_accounts import IncidentAccount
+from cluster.observe.view.format import capitalized
+from cluster.observe.view.names import Action
+from cluster.observe.view.text_width import text_width
 from tui.draw.frame import Button, Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.explain.stages import (
@@ -12,16 +16,12 @@ from tui.explain.stages import (
     stage_texts,
     stage_titles,
 )
-from tui.names import Action
 from tui.scene import Scene
 from tui.screens.chrome.footer import format_key_label
 from tui.screens.overview.stage_panel import paint_stage_picture
 from tui.screens.recovery.details import describe_stage_status
 from tui.screens.recovery.outcome import INTRODUCTION, paint_paragraphs
 from tui.screens.recovery.stage_selection import drawn_stage_index, selected_stage_index
-from tui.status.state.incident_accounts import IncidentAccount
-from tui.view.format import capitalized
-from tui.view.text_width import text_width
 
 Shortcut = tuple[str, str, Action]
 """A key, its label and its action."""

@@ -11,17 +11,19 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage
+from cluster.observe.details.incident_stages import incident_stages
+from cluster.observe.state.incident_accounts import IncidentAccount
 from tui.draw.frame import Frame, StyledVariants
 from tui.draw.panel import Box, paint_panel
+from tui.draw.wrapping import fit_sentence
 from tui.explain.forecast import upcoming_events
 from tui.explain.stages import displayed_incident, incident_unless_superseded, stage_titles
 from tui.scene import Scene, has_stage_pictures
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.observed.picture import is_diagram_worth_showing, paint_cluster_panel
-from tui.screens.observed.recovery import find_recovery, paint_external_recovery
+from tui.screens.external.picture import is_diagram_worth_showing, paint_cluster_panel
+from tui.screens.external.recovery import find_recovery, paint_external_recovery
 from tui.screens.panels.clients import clients_panel_height, paint_clients_panel
-from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.chart_panel import paint_chart_panel
 from tui.screens.recovery.checks import checks_legend, displayed_checks, paint_checks_panel
 from tui.screens.recovery.details import describe_stage_status
@@ -40,8 +42,6 @@ from tui.screens.recovery.panel import (
 )
 from tui.screens.recovery.picture_layout import paint_picture_layout
 from tui.screens.recovery.sides import paint_lines
-from tui.status.details.incident_stages import incident_stages
-from tui.status.state.incident_accounts import IncidentAccount
 
 FULL_WIDTH: Final = 100
 FULL_BODY_ROWS: Final = 26

@@ -8,13 +8,13 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import ALL_STAGES, IncidentStage, StageName
 from cluster.config import SECOND
+from cluster.observe.details.incident_stages import incident_stages
+from cluster.observe.state.incident_accounts import IncidentAccount
+from cluster.observe.stories.story_selection import STORY_TARGET, TraceSelection, apply_trace_click
+from cluster.observe.view.model import ClusterView
 from tui.draw.frame import ScreenLink
 from tui.explain.stages import current_stage_index, displayed_incident
 from tui.scene import Scene, StageSelection
-from tui.status.details.incident_stages import incident_stages
-from tui.status.state.incident_accounts import IncidentAccount
-from tui.status.stories.story_selection import STORY_TARGET, TraceSelection, apply_trace_click
-from tui.view.model import ClusterView
 
 STAGE_TARGET: Final = "stage/"
 """Prefix of a stage's name in a click target."""

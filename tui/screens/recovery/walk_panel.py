@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from cluster.observe.state.incident_accounts import IncidentAccount
+from cluster.observe.wording.incident_summary import time_since_failure
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.explain.followed import highlighted_key
@@ -11,8 +13,6 @@ from tui.explain.pictures import stage_picture
 from tui.explain.stages import fault_label, stage_titles
 from tui.scene import Scene, WalkStop, can_walk
 from tui.screens.recovery.strip import paint_strip
-from tui.status.state.incident_accounts import IncidentAccount
-from tui.status.text.incident_summary import time_since_failure
 
 
 def walk_offer(scene: Scene, incident: IncidentAccount | None) -> list[StyledText]:

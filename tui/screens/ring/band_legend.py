@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from cluster.observe.view.text_width import text_width
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, fit
 from tui.draw.ring_band import legend_swatch
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.summary import LegendEntry
-from tui.view.text_width import text_width
 
 
 def _texts_after_count(entry: LegendEntry, *, names_unit: bool) -> list[str]:

@@ -9,10 +9,12 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.state.data.placement_rule import Ranking
+from cluster.observe.stories.last_join import JoinResult, last_join_result
+from cluster.observe.view.names import TAB_DIGITS
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, TextVariants, first_fitting
 from tui.explain.ring_state import marked_location, ring_state
-from tui.names import TAB_DIGITS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.ring.join_panel import fits_join_panel, paint_join_panel
@@ -24,8 +26,6 @@ from tui.screens.ring.rule_panel import (
     marked_ranking,
     paint_rule_panel,
 )
-from tui.status.state.placement_rule import Ranking
-from tui.status.stories.last_join import JoinResult, last_join_result
 
 _RULE_OFFERS: Final = ("to see how nodes are chosen.", "to see the rule.")
 _NODE_OFFERS: Final = ("to see why these nodes were chosen.", *_RULE_OFFERS)

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from math import tau
 from typing import Final, NamedTuple
 
+from cluster.observe.state.data.placement import HASH_COUNT, PartitionLocation, hash_position_text
 from cluster.values.key_names import escape_key
 from tui.draw.frame import ColourRole, Frame, StyledText
 from tui.draw.node_box import KEY_MARK
@@ -17,7 +18,6 @@ from tui.draw.panel import Box, first_fitting
 from tui.draw.ring_band import RingGeometry
 from tui.explain.ring_state import highlighted_key_location, shorten
 from tui.scene import Scene
-from tui.status.state.placement import HASH_COUNT, PartitionLocation, hash_position_text
 
 _CELL_RADIUS_DOTS: Final = 2.5
 """The largest distance between a point and the centre of its cell."""

@@ -10,21 +10,21 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Final, NamedTuple
 
-from cluster.store.ring import members_by_score
+from cluster.observe.state.data.placement import RingDiff, locate_partition
+from cluster.observe.stories.last_join import JoinResult
+from cluster.observe.view.format import capitalized, counted, joined
+from cluster.observe.view.text_width import pad_to_width, text_width
+from cluster.protocol.store.ring import members_by_score
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import ColourRole, Frame
 from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import Box, paint_panel
+from tui.draw.wrapping import wrap
 from tui.explain.ring_state import short_node_labels
 from tui.scene import Scene
 from tui.screens.panels.sliced_ring import REPLICA_ROLES, replica_symbol
-from tui.screens.panels.wrapping import wrap
 from tui.screens.ring.join_panel import BAR_ROWS, modulo_texts, paint_share_bars
-from tui.status.state.placement import RingDiff, locate_partition
-from tui.status.stories.last_join import JoinResult
-from tui.view.format import capitalized, counted, joined
-from tui.view.text_width import pad_to_width, text_width
 
 _FIXED: Final = "The number of partitions is fixed, so no key changed its partition."
 _SCOPE: Final = "The next nodes store the other replicas, and both bars count all replicas."

@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
+from cluster.observe.details.detail_labels import display_label
+from cluster.observe.state.data.hint_backlogs import pending_hints
+from cluster.observe.state.nodes.liveness import liveness
+from cluster.observe.state.rates import qualify_total
+from cluster.observe.state.system import nodes_not_replicating
+from cluster.observe.stories.last_join import JoinResult
+from cluster.observe.view.format import capitalized, counted, format_partitions, joined
+from cluster.observe.view.model import NodeView
+from cluster.observe.wording.finding_text import as_listed, headline
 from cluster.values.members import natural_sort_key
 from cluster.values.snapshot import MOVES_PREFIX, RingTable, TransferRow
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, first_fitting
+from tui.draw.wrapping import wrap
 from tui.explain.ring_state import ring_state
 from tui.scene import Scene
-from tui.screens.panels.wrapping import wrap
 from tui.screens.ring.join_panel import paint_join_result
-from tui.status.details.detail_labels import display_label
-from tui.status.state.hint_backlogs import pending_hints
-from tui.status.state.liveness import liveness
-from tui.status.state.rates import qualify_total
-from tui.status.state.system import nodes_not_replicating
-from tui.status.stories.last_join import JoinResult
-from tui.status.text.finding_text import as_listed, headline
-from tui.view.format import capitalized, counted, format_partitions, joined
-from tui.view.model import NodeView
 
 
 def paint_ring_notes(frame: Frame, scene: Scene, box: Box) -> None:

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.state.data.placement import PartitionLocation
+from cluster.observe.state.data.placement_rule import Ranking, partition_ranking
+from cluster.observe.view.format import counted
 from cluster.values.key_names import escape_key
 from tui.draw.frame import Frame, StyledText
 from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import Box, first_fitting, paint_badge, paint_panel
+from tui.draw.wrapping import wrap
 from tui.explain.ring_state import marked_location, ring_state, shorten
 from tui.scene import Scene
 from tui.screens.panels.score_bars import paint_score_bars, rows_for_winners
-from tui.screens.panels.wrapping import wrap
 from tui.screens.ring.key_lookup import has_warning
-from tui.status.state.placement import PartitionLocation
-from tui.status.state.placement_rule import Ranking, partition_ranking
-from tui.view.format import counted
 
 _WIDTH_MIN: Final = 30
 _WIDE: Final = 60

@@ -12,16 +12,16 @@ from collections.abc import Sequence
 from itertools import accumulate, pairwise
 from typing import Final, NamedTuple
 
+from cluster.observe.state.assessment import NO_PARTITIONS, assess
+from cluster.observe.state.data.placement import RingDiff
+from cluster.observe.view.glyphs import SETS
 from cluster.values.members import NodeId
 from tui.draw.frame import ColourRole, StyledText
 from tui.draw.node_box import Condition
 from tui.explain.ring_state import ring_state
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.outdated import OWNERSHIP_ROLES
 from tui.screens.panels.slice_table import BARS
-from tui.status.state.assessment import NO_PARTITIONS, assess
-from tui.status.state.placement import RingDiff
 
 ARRIVING: Final = {"braille": "▒", "block": "▒", "ascii": "~"}
 

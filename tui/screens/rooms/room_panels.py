@@ -8,24 +8,20 @@ from typing import Final
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import NameClaimed, NameFenced, RoomExited
+from cluster.observe.details.room_lanes import locate_room
+from cluster.observe.fold.fold import describe_fact
+from cluster.observe.health.rooms import check_rooms, is_instance_running, room_host_liveness
+from cluster.observe.state.nodes.agreement import is_live, member_agreement
+from cluster.observe.view.format import counted, duration, join_spaced, joined
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.rooms import RoomInstance, RoomsRecovery, RoomView
 from cluster.values.members import natural_sort_key
 from tui.draw.frame import ROOM, Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
-from tui.fold.fold import describe_fact
-from tui.glyphs import SETS
+from tui.draw.wrapping import wrap
 from tui.scene import Scene, format_clock
 from tui.screens.panels.parts import TONE_ROLE, matches_filter
-from tui.screens.panels.wrapping import wrap
-from tui.status.details.room_lanes import locate_room
-from tui.status.health.rooms import (
-    check_rooms,
-    is_instance_running,
-    room_host_liveness,
-)
-from tui.status.state.agreement import is_live, member_agreement
-from tui.view.format import counted, duration, join_spaced, joined
-from tui.view.memo import IdentityCache
-from tui.view.rooms import RoomInstance, RoomsRecovery, RoomView
 
 _EVENTS_MAX: Final = 64
 _SORTED_ROOMS: Final = IdentityCache[list[RoomView]](2)

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.text_width import text_width
+from tui.actions.model import OFFER_TARGET, Offer
 from tui.draw.frame import ClickRegion, Frame
 from tui.draw.panel import Box, fit, paint_badge
-from tui.glyphs import SETS
-from tui.offers.model import OFFER_TARGET, Offer
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.sheets.sheet import centered_box, paint_popup
-from tui.view.text_width import text_width
 
 MENU_PAGE_TARGET: Final = "menu-page:"
 """Prefix of the click target that scrolls the menu, which is followed by the new first row."""

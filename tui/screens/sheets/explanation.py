@@ -10,17 +10,17 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
+from cluster.observe.view.names import ScreenName
+from cluster.observe.view.text_width import one_char_per_cell
 from cluster.values.members import NodeId
 from tui.draw.frame import ClickRegion, Frame
 from tui.draw.panel import fit
-from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.chrome.layout import HEADER_ROWS, body_box
 from tui.screens.glossary import CLOCK, GlossaryEntry, find_glossary_terms
 from tui.screens.glossary.entry import definition_with_live_values
 from tui.screens.glossary.figures import describe_node_state
 from tui.screens.sheets.sheet import paint_popup, wrap_styled
-from tui.view.text_width import one_char_per_cell
 
 WIDTH_MAX: Final = 100
 """Maximum width of the sheet, because longer lines are hard to read."""

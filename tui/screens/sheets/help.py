@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from tui.commands import available_commands, is_offered
+from cluster.observe.state.system import engine_info, has_suspect_state
+from cluster.observe.view.glyphs import SETS, Glyphs
+from cluster.observe.view.names import TAB_DIGITS, Action, ScreenName
+from tui.actions.commands import available_commands, is_offered
 from tui.draw.frame import Frame, StyledText
-from tui.glyphs import SETS, Glyphs
-from tui.keys import KEYS, PROGRAM, Key, controls_simulation, format_keys, help_text, is_supported
-from tui.names import TAB_DIGITS, Action, ScreenName
+from tui.keymap import KEYS, PROGRAM, Key, controls_simulation, format_keys, help_text, is_supported
 from tui.scene import Scene, has_stage_pictures, shows_large_picture
 from tui.screens.chrome.footer import format_key_label
 from tui.screens.chrome.layout import body_box
@@ -21,7 +22,6 @@ from tui.screens.sheets.sheet import (
     paint_scrolling_popup,
     wrap_styled,
 )
-from tui.status.state.system import engine_info, has_suspect_state
 
 _ABOUT: Final[dict[ScreenName, str]] = {
     "overview": "The ring, membership, messages and recovery at a glance. The digit in a panel's title opens "

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from cluster.observe.view.format import counted
 from tui.draw.frame import ColourRole, Frame, StyledText, intern_style, style_by_id
 from tui.draw.panel import Box, paint_panel
+from tui.draw.wrapping import wrap
 from tui.scene import Scene
 from tui.screens.chrome.footer import format_key_label
 from tui.screens.chrome.layout import body_box
-from tui.screens.panels.wrapping import wrap
-from tui.view.format import counted
 
 
 def wrap_styled(text: str, width: int, role: ColourRole = "") -> list[StyledText]:

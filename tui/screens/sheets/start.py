@@ -9,16 +9,16 @@ from __future__ import annotations
 from math import cos, pi, sin
 from typing import Final
 
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.model import NodeView
 from tui.draw.frame import DOTS_X, DOTS_Y, CellStyle, DotRaster, Frame, intern_style
 from tui.draw.panel import Box, fit, paint_panel
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.footer import paint_footer
 from tui.screens.chrome.indicator import paint_indicator_and_get_left_x, playback_indicator
 from tui.screens.chrome.prompt import paint_prompt_overlay
 from tui.screens.chrome.tabs import BAR
 from tui.screens.sheets.sheet import wrap_styled
-from tui.view.model import NodeView
 
 NAMED_MAX: Final = 16
 """The most nodes whose names fit on the circle."""

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.state.observed import format_count, ring_name, ring_to_display
+from cluster.observe.state.system import engine_info
+from cluster.observe.view.names import SCREEN_TITLES, TAB_DIGITS
 from tui.draw.frame import Frame, StyledText
-from tui.keys import PROGRAM
-from tui.names import SCREEN_TITLES, TAB_DIGITS
+from tui.help.terms import TERM_NAMES, Term, look_up, unknown_term_message
+from tui.keymap import PROGRAM
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.glossary import describe_current_value
 from tui.screens.sheets.sheet import centered_box, labelled_lines, paint_popup, wrap_styled
-from tui.status.state.observed import format_count, ring_name, ring_to_display
-from tui.status.state.system import engine_info
-from tui.terms import TERM_NAMES, Term, look_up, unknown_term_message
 
 _WIDTH_MAX: Final = 88
 _LABEL_WIDTH: Final = 15

@@ -6,19 +6,19 @@ from collections import Counter
 from itertools import zip_longest
 from typing import Final, NamedTuple
 
-from cluster.values.steps import CLIENT, MessageKind, StepMessage, StepState
+from cluster.observe.details.key_detail import format_context
+from cluster.observe.view.format import counted
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.stepping import CHOICE_TARGET, StepModeView
+from cluster.observe.view.text_width import text_width
+from cluster.sim.stepping.steps import CLIENT, MessageKind, StepMessage, StepState
+from tui.actions.data import suggested_key, write_offer
+from tui.actions.model import OFFER_TARGET
 from tui.draw.frame import Button, Frame
 from tui.draw.panel import Box, fit, paint_badge, paint_panel
-from tui.glyphs import SETS
-from tui.offers.data import suggested_key, write_offer
-from tui.offers.model import OFFER_TARGET
+from tui.draw.wrapping import wrap
 from tui.scene import Scene
 from tui.screens.chrome.footer import format_key_label
-from tui.screens.panels.wrapping import wrap
-from tui.status.details.key_detail import format_context
-from tui.view.format import counted
-from tui.view.stepping import CHOICE_TARGET, StepModeView
-from tui.view.text_width import text_width
 
 HOW_TO_START: Final = (
     "Press o for a suggested write or w for your own, or type :get KEY or :probe n1 n2. "

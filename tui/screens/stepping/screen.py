@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.values.steps import StepState
+from cluster.observe.view.key_operation import describe_operation
+from cluster.observe.view.stepping import StepModeView
+from cluster.sim.stepping.steps import StepState
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, RemainingBox, first_fitting, fit, paint_badge, paint_panel
+from tui.draw.wrapping import wrap
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_tab_row, paint_timeline_and_footer
 from tui.screens.chrome.verdict_bar import ROW
-from tui.screens.panels.wrapping import wrap
 from tui.screens.stepping.panels import (
     paint_next_step_menu,
     paint_replicas,
@@ -19,8 +21,6 @@ from tui.screens.stepping.panels import (
     replica_panel_height,
 )
 from tui.screens.stepping.sequence import paint_sequence
-from tui.view.key_operation import describe_operation
-from tui.view.stepping import StepModeView
 
 SENTENCE_ROWS_MAX: Final = 5
 _SIDE_COLUMNS: Final = (38, 44)

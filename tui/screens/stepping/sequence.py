@@ -6,9 +6,12 @@ from typing import Final
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MessageSent
-from cluster.values import steps as values
+from cluster.observe.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
+from cluster.observe.view.stepping import CHOICE_TARGET, StepModeView
+from cluster.observe.wording.quorums import quorum_rule
+from cluster.sim.stepping import steps as values
+from cluster.sim.stepping.steps import RESPONSE_KINDS, StepMessage, StepNote
 from cluster.values.members import NOBODY, NodeId
-from cluster.values.steps import RESPONSE_KINDS, StepMessage, StepNote
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene
@@ -20,9 +23,6 @@ from tui.screens.messages.sequence_diagram import (
     present_lifeline,
 )
 from tui.screens.stepping.panels import paint_write_button
-from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
-from tui.status.text.quorums import quorum_rule
-from tui.view.stepping import CHOICE_TARGET, StepModeView
 
 _NO_FACT: Final = Fact(NOBODY, 0, 0, 0, 0, MessageSent(0, NOBODY, "", 0, "", NOBODY))
 """The fact of every row. A diagram reads facts only for its times, which step mode doesn't show."""

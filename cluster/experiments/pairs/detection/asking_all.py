@@ -26,7 +26,7 @@ from cluster.experiments.pairs.model import (
     Metric,
     check_bound,
 )
-from cluster.messages import Packet, Ping
+from cluster.protocol.messages import Packet, Ping
 from cluster.sim.hosts import Host
 from cluster.values.members import NodeId
 

@@ -18,7 +18,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.effects import Persist, PutRecord
 from cluster.experiments.pairs.harness import NODES, QUIET, ExperimentCluster, SuspicionRecorder
 from cluster.experiments.pairs.model import (
     ExperimentDefinition,
@@ -28,7 +27,8 @@ from cluster.experiments.pairs.model import (
     check_bound,
     in_seconds,
 )
-from cluster.messages import PutRequest
+from cluster.protocol.effects import Persist, PutRecord
+from cluster.protocol.messages import PutRequest
 from cluster.sim.hosts import Host
 from cluster.values.members import NodeId
 

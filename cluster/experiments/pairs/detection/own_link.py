@@ -28,7 +28,7 @@ from cluster.experiments.pairs.model import (
 )
 from cluster.facts.envelope import Fact
 from cluster.facts.node import ProbeMissed
-from cluster.messages import Ack, Packet
+from cluster.protocol.messages import Ack, Packet
 from cluster.sim.hosts import Host
 from cluster.values.members import NodeId
 

@@ -21,7 +21,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND, RepairConfig
-from cluster.effects import PutRecord
 from cluster.experiments.pairs.harness import NO_TREES, NODES, QUIET, ExperimentCluster
 from cluster.experiments.pairs.model import (
     DesignVariant,
@@ -32,7 +31,8 @@ from cluster.experiments.pairs.model import (
     check_bound,
     in_seconds,
 )
-from cluster.messages import (
+from cluster.protocol.effects import PutRecord
+from cluster.protocol.messages import (
     GetRequest,
     LeafKeys,
     LeafPush,
@@ -41,11 +41,11 @@ from cluster.messages import (
     PutRequest,
     ReadResponse,
 )
+from cluster.protocol.records.versions import Record, merkle_leaf_index, scan_position
+from cluster.protocol.store.ring import partition_of
 from cluster.sim.cluster import NotReachedError
 from cluster.sim.hosts import Host
-from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
-from cluster.values.versions import Record, merkle_leaf_index, scan_position
 
 REPAIR_KEYS: Final = 1_000
 CHANGED: Final = 10

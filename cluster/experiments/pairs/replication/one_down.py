@@ -31,7 +31,7 @@ from cluster.experiments.pairs.model import (
 from cluster.experiments.pairs.replication.write_one import KEYS
 from cluster.facts.envelope import Fact
 from cluster.facts.node import HintsDelivered
-from cluster.messages import PutRequest
+from cluster.protocol.messages import PutRequest
 from cluster.values.members import NodeId
 
 DOWN_US: Final = 5 * SECOND

@@ -21,7 +21,6 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.config import SECOND
-from cluster.effects import Response
 from cluster.experiments.pairs.harness import NODES, ExperimentCluster
 from cluster.experiments.pairs.model import (
     DesignVariant,
@@ -31,12 +30,13 @@ from cluster.experiments.pairs.model import (
     Metric,
     check_bound,
 )
-from cluster.messages import GetRequest, ReadResponse, UpdateRequest, WriteResponse
+from cluster.protocol.effects import Response
+from cluster.protocol.messages import GetRequest, ReadResponse, UpdateRequest, WriteResponse
+from cluster.protocol.records.crdt import LwwSet, SetAdd
+from cluster.protocol.records.typed_records import type_and_value
+from cluster.protocol.store.ring import partition_of
 from cluster.sim.cluster import NotReachedError
-from cluster.store.ring import partition_of
-from cluster.values.crdt import LwwSet, SetAdd
 from cluster.values.members import NodeId
-from cluster.values.typed_records import type_and_value
 
 ADDITIONS_PER_CLIENT: Final = 40
 """Number of elements that each client adds, one at a time."""

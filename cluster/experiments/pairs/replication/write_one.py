@@ -27,8 +27,8 @@ from cluster.experiments.pairs.model import (
     check_bound,
     in_seconds,
 )
-from cluster.messages import GetRequest, PutRequest
-from cluster.store.ring import partition_of
+from cluster.protocol.messages import GetRequest, PutRequest
+from cluster.protocol.store.ring import partition_of
 from cluster.values.members import NodeId
 
 KEYS: Final = 100

@@ -12,7 +12,7 @@ from msgspec import Struct
 from cluster.lab.beam.driver import CALL_TIMEOUT_S, Reply
 from cluster.lab.beam.workload.ledger import AcknowledgedWrite
 from cluster.values.members import NodeId
-from cluster.values.writes import WriteState
+from cluster.values.observer.writes import WriteState
 
 READERS: Final = 24
 """The initial number of concurrent reads through each node."""

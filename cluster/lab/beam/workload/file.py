@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from cluster.lab.beam.driver import Reply
 from cluster.lab.lab_facts import LabError
-from cluster.text_files import read_text
+from cluster.util.text_files import read_text
 
 BYTES_MAX: Final = 2**20
 INVARIANT: Final = "masterless_invariant"

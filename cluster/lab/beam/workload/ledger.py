@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from cluster.config import TimeUs
 from cluster.values.members import NodeId, natural_sort_key
-from cluster.values.writes import WriteSpan, WriteState
+from cluster.values.observer.writes import WriteSpan, WriteState
 
 WRITES_MAX: Final = 100_000
 SPANS_MAX: Final = 300

@@ -11,7 +11,7 @@ from cluster.analysis.availability import NO_OUTAGE, AvailabilityTracker
 from cluster.analysis.history import ClientOperation, OperationOutcome
 from cluster.config import TimeUs
 from cluster.values.members import NodeId, natural_sort_key
-from cluster.values.writes import NodeAudit, NodeWrites
+from cluster.values.observer.writes import NodeAudit, NodeWrites
 
 
 class WriteTally(Struct, frozen=True):

@@ -29,7 +29,7 @@ from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.members import NodeId
-from cluster.values.writes import FaultAudit, NodeAudit, NodeWrites
+from cluster.values.observer.writes import FaultAudit, NodeAudit, NodeWrites
 
 DEFAULT_RATE: Final = 10
 FIRST_IDS: Final = range(2 * 10**15, 8 * 10**15)

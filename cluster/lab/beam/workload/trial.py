@@ -9,7 +9,7 @@ from cluster.lab.beam.driver import CALL_TIMEOUT_S
 from cluster.lab.beam.workload.file import UnresponsiveError, WorkloadError
 from cluster.lab.beam.workload.runner import Workload
 from cluster.values.members import NodeId
-from cluster.values.writes import FaultAudit
+from cluster.values.observer.writes import FaultAudit
 
 FIRST_WRITE_S: Final = 2 * CALL_TIMEOUT_S
 WRITING_S: Final = 1.0

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from cluster.observe.view.model import ClusterView
 from talk.pictures.views.name_conflict import NameConflict, conflict_rows, paint_name_conflict
 from talk.stage.beam.cluster import BeamCluster
 from tui.scene import Scene
-from tui.view.model import ClusterView
 
 
 async def conflict_after(*commands: str) -> NameConflict:

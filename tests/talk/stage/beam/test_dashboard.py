@@ -7,11 +7,11 @@ from collections.abc import Callable
 
 import pytest
 
+from cluster.observe.view.model import ClusterView
 from talk.stage.beam.processes import is_elixir_installed
 from talk.stage.dashboard import ElixirDashboard, PythonDashboard
 from talk.stage.performance import OFF_SCRIPT, REPLACED
 from tests.talk.stage.keyboard import Stage, open_deck
-from tui.view.model import ClusterView
 
 pytestmark = [
     pytest.mark.slow,

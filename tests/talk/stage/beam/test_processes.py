@@ -16,9 +16,9 @@ from pathlib import Path
 
 import pytest
 
+from cluster.observe.health.rooms import check_rooms
 from talk.stage.beam.cluster import BeamCluster
 from talk.stage.beam.processes import is_elixir_installed
-from tui.status.health.rooms import check_rooms
 
 ROOT = Path(__file__).parents[4]
 GONE_WITHIN_S = 20.0

@@ -9,18 +9,18 @@ from pathlib import Path
 
 import pytest
 
+from cluster.observe.fold.fold import fold
+from cluster.observe.health.rooms import check_rooms
+from cluster.observe.view.model import ClusterView
 from cluster.values.members import MemberState, NodeId
 from talk.check import check_deck
 from talk.deck.parser import read_deck
+from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.beam.cluster import RECORDED, BeamCluster, BeamError, BeamRecording
 from talk.stage.beam.reader import BeamOutputParser
 from talk.stage.beam.slides import ENDS_US, BeamSlideController
 from talk.stage.claims import ClaimEvaluator, format_measurement
 from talk.stage.measures import MEASURES
-from talk.stage.simulated import SimulatedBackend
-from tui.fold.fold import fold
-from tui.status.health.rooms import check_rooms
-from tui.view.model import ClusterView
 
 MS = 1_000
 TWELVE = [f"room-{number}" for number in range(1, 13)]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.observe.view.model import ClusterView
 from talk.deck.model import Diagram
 from talk.stage.layout.scene import SlideScene
 from talk.stage.painting import paint_slide
@@ -11,7 +12,6 @@ from tests.talk.deck.writing import fenced, read
 from tests.talk.pictures.slide_steps import text_on_fill
 from tui.draw.frame import style_by_id
 from tui.scene import Scene
-from tui.view.model import ClusterView
 
 SIZE = (80, 24)
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from cluster.observe.view.model import ClusterView
 from talk.deck.model import Slide
 from talk.stage.painting import SlideScene, paint_slide
 from tui.scene import Scene
-from tui.view.model import ClusterView
 
 SCENE = SlideScene(
     Slide(18),

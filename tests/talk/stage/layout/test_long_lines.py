@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.observe.view.text_width import text_width
 from talk.deck.model import Block, BlockKind
 from talk.stage.layout import lines
 from talk.stage.layout.code import CONTINUATION
 from talk.stage.layout.text import lay_out_blocks
-from tui.screens.panels import wrapping
-from tui.view.text_width import text_width
+from tui.draw import wrapping
 
 
 @pytest.mark.parametrize("kind", ["code", "text"])

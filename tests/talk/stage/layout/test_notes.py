@@ -6,10 +6,10 @@ import re
 
 from msgspec.structs import replace
 
+from cluster.observe.view.model import ClusterView
 from talk.stage.painting import SlideScene, paint_slide
 from tests.talk.deck.writing import read
 from tui.scene import Scene
-from tui.view.model import ClusterView
 
 NOTES = "One `word` [1] first. (Smile.) [Space: the reveal] Then another."
 

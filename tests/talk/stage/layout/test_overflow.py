@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.observe.view.model import ClusterView
 from talk.stage.painting import SlideScene, overflow_warnings, paint_slide
 from tests.talk.deck.writing import fenced, read
 from tui.scene import Scene
-from tui.view.model import ClusterView
 
 TITLE = "T\n===\n\n"
 

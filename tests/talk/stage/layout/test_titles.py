@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.observe.view.model import ClusterView
+from masterless.cli.commands.talk_export import page
 from talk.check import DeckReport, SlideReport
-from talk.export import page
 from talk.stage.layout.scene import SlideScene
 from talk.stage.painting import paint_slide
 from tests.talk.deck.writing import read
 from tui.scene import Scene
-from tui.view.model import ClusterView
 
 DECKS = {
     "front matter": "---\ntitle: Keep **copies**\nsub_title: of *files*\n---\n",

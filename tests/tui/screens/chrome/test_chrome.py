@@ -10,21 +10,21 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts.observer import WatchSampled
+from cluster.observe.health.cluster_state import cluster_state
+from cluster.observe.health.verdict import brief_verdict, verdict
+from cluster.observe.recording.rec_format import RecordedMark, TimelineStatus
+from cluster.observe.view.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
+from tests.cluster.observe.scenarios import SCENARIOS
 from tests.tui.picture import assert_golden_chrome, assert_known_roles, target_at
-from tests.tui.status.scenarios import SCENARIOS
 from tests.tui.story import DEAD, QUIET, SECOND, SUSPECTED, view_at
 from tui.draw.frame import Button, Frame, TimeRange, style_by_id
 from tui.line_editor import TypedLine
-from tui.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
-from tui.recording.rec_format import RecordedMark, TimelineStatus
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box, screen_height_for
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.panels.links import FIGURE
 from tui.screens.sheets.help import paint_help
 from tui.screens.sheets.start import paint_startup_screen
-from tui.status.health.cluster_state import cluster_state
-from tui.status.health.verdict import brief_verdict, verdict
 
 SIZES = [(80, 24), (120, 36), (200, 55)]
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from cluster.observe.view.names import TAB_DIGITS
 from tests.tui.story import QUIET, scene_at
 from tui.draw.frame import Frame, style_by_id
-from tui.names import TAB_DIGITS
 from tui.screens.chrome.painter import paint_tab_row
 from tui.screens.chrome.tabs import BAR
 

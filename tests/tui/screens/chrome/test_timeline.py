@@ -9,6 +9,9 @@ from msgspec.structs import replace
 
 from cluster.facts.node import MessageReceived, MessageSent
 from cluster.facts.observer import WatchSampled
+from cluster.observe.fold.fold import fold
+from cluster.observe.recording.playback import PlaybackCommand, PlaybackController
+from cluster.observe.view.model import LAB, ClusterView, Simulated
 from tests.tui.picture import (
     assert_golden_body,
     assert_golden_chrome,
@@ -16,13 +19,10 @@ from tests.tui.picture import (
     footer_text,
 )
 from tests.tui.story import BACK, SECOND, START, Teller, names, opening, story
-from tui.fold.fold import fold
-from tui.recording.playback import PlaybackCommand, PlaybackController
 from tui.scene import Scene
 from tui.screens.members.screen import paint as paint_matrix
 from tui.screens.overview.screen import paint as paint_home
 from tui.screens.ring.screen import paint as paint_ring
-from tui.view.model import LAB, ClusterView, Simulated
 
 SIZES = [(120, 36), (80, 24)]
 PRESSED: dict[str, tuple[PlaybackCommand, ...]] = {

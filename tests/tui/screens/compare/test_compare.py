@@ -22,6 +22,7 @@ from cluster.experiments.compare.results import (
     NodeRequestCounts,
     ScheduleEvent,
 )
+from cluster.observe.view.glyphs import ascii_only
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles, footer_text
 from tests.tui.story import QUIET, scene_at
@@ -34,7 +35,6 @@ from tui.dashboard.compare_player import (
     with_run_ended,
     with_run_started,
 )
-from tui.glyphs import ascii_only
 from tui.scene import CompareState, Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.compare.conclusion import conclusion_of

@@ -8,6 +8,8 @@ from itertools import groupby, pairwise
 import pytest
 from msgspec.structs import replace
 
+from cluster.observe.view.model import EVENTS_MAX, ClusterView, EventLine
+from cluster.observe.wording.event_rows import SUSPICION_KINDS
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.screens.overview.simulated import SimulatedCluster
@@ -18,8 +20,6 @@ from tui.scene import Scene
 from tui.screens.events.screen import paint, paint_events_panel
 from tui.screens.events.stage_groups import group_by_stage
 from tui.screens.panels.event_list import merged_event_rows, paint_event_rows
-from tui.status.text.event_rows import SUSPICION_KINDS
-from tui.view.model import EVENTS_MAX, ClusterView, EventLine
 
 
 @pytest.mark.parametrize(("width", "height"), [(120, 36), (80, 24)])

@@ -10,15 +10,15 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.messages import GetRequest, PutRequest
+from cluster.observe.details.busiest_keys import rank_keys
+from cluster.observe.details.key_detail import KEY_TARGET
+from cluster.observe.stories.story import TraceFilter, build_trace, trace_roots
+from cluster.observe.stories.trace_index import TraceIndex
+from cluster.protocol.messages import GetRequest, PutRequest
 from tests.tui.screens.overview.simulated import SimulatedCluster
-from tui.dashboard.key_inspector import CHOOSING_US, KeyInspector
+from tui.dashboard.key_tab.key_inspector import CHOOSING_US, KeyInspector
 from tui.explain.followed import is_trace_of_key
 from tui.screens.keys.screen import paint
-from tui.status.details.busiest_keys import rank_keys
-from tui.status.details.key_detail import KEY_TARGET
-from tui.status.stories.story import TraceFilter, build_trace, trace_roots
-from tui.status.stories.trace_index import TraceIndex
 
 pytestmark = pytest.mark.slow
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from tui.status.details.counter_names import counter_names
-from tui.status.details.key_detail import format_context
+from cluster.observe.details.counter_names import counter_names
+from cluster.observe.details.key_detail import format_context
 
 
 def test_counters_are_ordered_by_age_and_not_by_text() -> None:

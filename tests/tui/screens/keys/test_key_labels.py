@@ -7,20 +7,20 @@ import re
 import pytest
 
 from cluster.config import SECOND
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.key_inspection import KeyInspection
+from cluster.observe.view.model import ClusterView
 from cluster.sim.interactive.commands import ObserveKey, Setup
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.members import NodeId
-from tests.sim.interactive.test_session import play
+from tests.cluster.sim.interactive.test_session import play
 from tui.draw.frame import Frame
-from tui.fold.fold import fold
 from tui.line_editor import TypedLine
 from tui.scene import Scene
 from tui.screens.chrome.prompt import paint_input
 from tui.screens.registry import paint_screen
-from tui.view.key_inspection import KeyInspection
-from tui.view.model import ClusterView
 
 
 @pytest.mark.slow

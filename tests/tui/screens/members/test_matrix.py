@@ -9,6 +9,10 @@ import re
 import pytest
 from msgspec.structs import replace
 
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.format import abbreviate_names
+from cluster.observe.view.glyphs import ascii_only
+from cluster.observe.view.model import ClusterView
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles, target_at
 from tests.tui.screens.overview.simulated import SimulatedCluster
@@ -28,14 +32,10 @@ from tests.tui.story import (
 )
 from tui.draw.frame import Frame, ScreenLink, style_by_id
 from tui.draw.panel import Box
-from tui.fold.fold import fold
-from tui.glyphs import ascii_only
 from tui.scene import Scene
 from tui.screens.members.disagreements import paint_disagreements_panel
 from tui.screens.members.gossip_tree import latest_membership_change
 from tui.screens.members.screen import paint
-from tui.view.format import abbreviate_names
-from tui.view.model import ClusterView
 
 SIZES = [(120, 36), (80, 24)]
 MOMENTS = {"quiet": QUIET, "suspected": SUSPECTED, "dead": DEAD}

@@ -7,7 +7,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from cluster.values.process_messages import AUDIT, LinkMode, MessageCount, MessageOutcome
+from cluster.observe.stories.process_story import fit_story
+from cluster.observe.view.names import Action, ScreenName
+from cluster.observe.view.text_width import text_width
+from cluster.values.observer.process_messages import AUDIT, LinkMode, MessageCount, MessageOutcome
 from tests.tui.observed_application import (
     CART,
     CLIENT,
@@ -20,18 +23,15 @@ from tests.tui.observed_application import (
 )
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
-from tui.names import Action, ScreenName
-from tui.screens.observed.following import (
+from tui.screens.external.following import (
     ALL_MESSAGES,
     TRAFFIC_TARGET,
     displayed_story,
     followed_in,
     matching_traffic,
 )
-from tui.screens.observed.process_tags import name_counts, process_badges
+from tui.screens.external.process_tags import name_counts, process_badges
 from tui.screens.registry import paint_screen
-from tui.status.stories.process_story import fit_story
-from tui.view.text_width import text_width
 
 
 @pytest.fixture(scope="module")

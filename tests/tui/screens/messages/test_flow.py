@@ -13,6 +13,17 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MemberChanged, MessageReceived, MessageSent, OperationFinished
+from cluster.observe.fold.fold import fold
+from cluster.observe.stories.story import STEPS_MAX, CausalTrace, TraceStep
+from cluster.observe.stories.story_selection import (
+    TraceSelection,
+    displayed_trace,
+    select_adjacent_step,
+)
+from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.view.format import joined
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.trace import Trace
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles, target_at
 from tests.tui.story import (
@@ -30,17 +41,10 @@ from tests.tui.story import (
 from tests.tui.traced import death, looked, missed, operations, put, text, told, view
 from tui.draw.axis import TimeAxisWithBreaks, build_axis_with_breaks
 from tui.draw.frame import Frame, style_by_id
-from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.messages import screen as flow
 from tui.screens.messages.screen import describe_cause
 from tui.screens.messages.true_scale import inferred_gossip_lines, lay_out_trace
-from tui.status.stories.story import STEPS_MAX, CausalTrace, TraceStep
-from tui.status.stories.story_selection import TraceSelection, displayed_trace, select_adjacent_step
-from tui.status.stories.trace_index import TraceIndex
-from tui.view.format import joined
-from tui.view.model import ClusterView
-from tui.view.trace import Trace
 
 SIZES = [(120, 36), (80, 24)]
 

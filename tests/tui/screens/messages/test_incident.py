@@ -7,12 +7,12 @@ from functools import cache
 
 import pytest
 
+from cluster.observe.stories.story_list import BACKGROUND, trace_list_entries
+from cluster.observe.stories.trace_index import TraceIndex
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.scene import Scene
 from tui.screens.messages.screen import paint
 from tui.screens.messages.story_pictures import picture_entries
-from tui.status.stories.story_list import BACKGROUND, trace_list_entries
-from tui.status.stories.trace_index import TraceIndex
 
 pytestmark = pytest.mark.slow
 

@@ -9,21 +9,21 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.messages import GetRequest, PutRequest, ReplicaWrite, WriteResponse
+from cluster.observe.fold.fold import fold
+from cluster.observe.stories.story_selection import STORY_TARGET
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.names import ScreenName
+from cluster.protocol.messages import GetRequest, PutRequest, ReplicaWrite, WriteResponse
+from cluster.protocol.store.ring import partition_of
 from cluster.sim.interactive.commands import ManualRequest, Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.stepping.contents import message_label
-from cluster.store.ring import partition_of
 from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
-from tui.fold.fold import fold
-from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
-from tui.status.stories.story_selection import STORY_TARGET
-from tui.view.key_operation import KeyOperation
-from tui.view.model import ClusterView
 
 pytestmark = pytest.mark.wording
 N2 = NodeId("n2")

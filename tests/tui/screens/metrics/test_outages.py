@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
+from cluster.observe.view.model import TimelineMark
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import QUIET, scene_at
 from tui.draw.frame import Frame, style_by_id
@@ -17,7 +18,6 @@ from tui.scene import Scene
 from tui.screens.metrics import plot_pane
 from tui.screens.metrics.plot_contents import build_charts
 from tui.screens.metrics.screen import paint
-from tui.view.model import TimelineMark
 
 pytestmark = pytest.mark.slow
 

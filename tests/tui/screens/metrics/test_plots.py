@@ -13,7 +13,21 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
-from cluster.messages import KINDS
+from cluster.observe.details.metrics import (
+    PLOT_TARGET_PREFIX,
+    PLOTS,
+    PlotName,
+    latency_curves,
+    message_curves,
+    throughput_curves,
+)
+from cluster.observe.details.node_detail import memory_mb
+from cluster.observe.state.rates import complete_slots, current_latency, current_rate
+from cluster.observe.view.clients import ClientsView
+from cluster.observe.view.glyphs import GlyphSet, ascii_only
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.trace import FAMILIES, message_counts_by_family
+from cluster.protocol.messages import KINDS
 from cluster.values.snapshot import bucket_midpoint_us, duration_bucket_index
 from tests.tui.picture import assert_golden_body, assert_known_roles, target_at
 from tests.tui.screens.overview.simulated import SimulatedCluster
@@ -40,7 +54,6 @@ from tui.draw.axis import (
 )
 from tui.draw.frame import style_by_id
 from tui.draw.panel import Box
-from tui.glyphs import GlyphSet, ascii_only
 from tui.scene import Scene
 from tui.screens.metrics.plot_contents import build_charts
 from tui.screens.metrics.plot_pane import (
@@ -53,19 +66,6 @@ from tui.screens.metrics.plot_pane import (
     render_pane_curves,
 )
 from tui.screens.metrics.screen import paint
-from tui.status.details.metrics import (
-    PLOT_TARGET_PREFIX,
-    PLOTS,
-    PlotName,
-    latency_curves,
-    message_curves,
-    throughput_curves,
-)
-from tui.status.details.node_detail import memory_mb
-from tui.status.state.rates import complete_slots, current_latency, current_rate
-from tui.view.clients import ClientsView
-from tui.view.model import ClusterView
-from tui.view.trace import FAMILIES, message_counts_by_family
 
 MOMENTS = {"quiet": QUIET, "dead": DEAD, "recovered": RECOVERED}
 

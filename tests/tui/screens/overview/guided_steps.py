@@ -15,10 +15,10 @@ from typing import NamedTuple
 import pytest
 from msgspec.structs import replace
 
-from tests.idle_clock import run_on_idle_clock
+from cluster.observe.view.names import ScreenName
+from tests.support.idle_clock import run_on_idle_clock
 from tests.tui.dashboard.obedient_reader import ReaderRun, speed_up
 from tui.draw.frame import Frame
-from tui.names import ScreenName
 from tui.scene import Narration, Scene
 from tui.screens.registry import paint_screen
 

@@ -8,16 +8,16 @@ from contextlib import ExitStack
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
+from cluster.observe.stories.message_wording import ordinal
+from cluster.observe.stories.sequence import CLIENT
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.text_width import text_width, to_cells
 from tui.draw.frame import Frame
 from tui.explain.chapter_story import Section
 from tui.explain.write_steps import Step
 from tui.screens.overview import columns_panel, stage_panel
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.lifelines import paint_steps
-from tui.status.stories.message_wording import ordinal
-from tui.status.stories.sequence import CLIENT
-from tui.view.memo import IdentityCache
-from tui.view.text_width import text_width, to_cells
 
 WALL = "┃"
 COUNT = re.compile(r"(?:(?P<text>.+) on )?(?P<nodes>\d+)(?: nodes?| of \d+|/\d+)")

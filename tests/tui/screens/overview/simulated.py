@@ -11,15 +11,15 @@ from cluster.config import MS, SECOND
 from cluster.facts.envelope import Fact, decode_fact
 from cluster.facts.node import FaultInjected
 from cluster.facts.observer import ProcessObserved
+from cluster.observe.fold.fold import fold
+from cluster.observe.stories.story_selection import EMPTY_SELECTION, update_saved_traces
+from cluster.observe.view.model import ClusterView
 from cluster.sim.interactive.commands import AdvanceTime, Setup, SimCommand, SimResponse
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
 from tui.draw.frame import ClickRegion, Frame, ScreenLink
-from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.status.stories.story_selection import EMPTY_SELECTION, update_saved_traces
-from tui.view.model import ClusterView
 
 
 class SimulatedCluster:

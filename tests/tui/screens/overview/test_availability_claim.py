@@ -8,12 +8,12 @@ from msgspec.structs import replace
 from cluster.config import MS
 from cluster.facts.envelope import Fact
 from cluster.facts.observer import WorkloadCounted
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.model import LAB, ClusterView
 from tests.tui.narrator import QUIET
 from tests.tui.story import view_at
 from tui.explain.claims import check_guarantees
-from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.view.model import LAB, ClusterView
 
 COUNTED = WorkloadCounted(100, 0, 2, 0, 10, 250_000, 10, 10, answered=0.98)
 

@@ -12,14 +12,14 @@ from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
+from tests.system.truth.runs.scenarios import ARCHITECTURES, CAN_DRAIN, COMMANDS
 from tests.tui.screens.overview.simulated import SimulatedCluster
-from tests.tui.truth.scenarios import ARCHITECTURES, CAN_DRAIN, COMMANDS
 from tui.explain.caption import explain_moment
 from tui.explain.caption.moment import Caption
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import pictured_story
+from tui.help.terms import look_up
 from tui.screens.overview.screen import paint
-from tui.terms import look_up
 
 pytestmark = pytest.mark.slow
 

@@ -8,25 +8,25 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 
+from cluster.client.demo_key.writer import VALUES
 from cluster.config import MS, ArchitectureName
-from cluster.demo_key.writer import VALUES
+from cluster.observe.stories.story_playback import ROW_US
+from cluster.observe.view.followed_key import FollowedKey, ObservedCopy
+from cluster.observe.view.glyphs import ascii_only
+from cluster.observe.view.text_width import text_width
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.members import NodeId
+from tests.system.truth.judges.owner_checks import BAR, panel_text
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.screens.overview.simulated import SimulatedCluster, card_regions, cards, figures
-from tests.tui.truth.owner_checks import BAR, panel_text
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
 from tui.explain.caption import explain_moment
 from tui.explain.followed import diagram_with_values, followed_copies, retained_traces
 from tui.explain.write_steps import steps_of
-from tui.glyphs import ascii_only
 from tui.scene import Scene
 from tui.screens.overview.columns import lay_out_columns
 from tui.screens.overview.screen import paint
-from tui.status.stories.story_playback import ROW_US
-from tui.view.followed_key import FollowedKey, ObservedCopy
-from tui.view.text_width import text_width
 
 pytestmark = pytest.mark.slow
 

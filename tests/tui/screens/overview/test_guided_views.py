@@ -6,8 +6,11 @@ from statistics import median
 import pytest
 from msgspec.structs import replace
 
+from cluster.client.demo_key.writer import DemoKeyWriter
 from cluster.config import MS
-from cluster.demo_key.writer import DemoKeyWriter
+from cluster.observe.health.findings import assess_health
+from cluster.observe.stories.last_join import last_join_result
+from cluster.observe.view.episodes.model import Report
 from tests.tui.dashboard.obedient_reader import ReaderRun, speed_up
 from tests.tui.draw.colour_vision import contrast
 from tests.tui.screens.overview.guided_steps import (
@@ -25,9 +28,6 @@ from tui.explain.pictured_story import pictured_story
 from tui.explain.pictures import hints
 from tui.explain.pictures.model import stage_of
 from tui.explain.stages import recent_incident
-from tui.status.health.findings import assess_health
-from tui.status.stories.last_join import last_join_result
-from tui.view.episodes.model import Report
 
 pytestmark = pytest.mark.slow
 

@@ -2,13 +2,13 @@
 
 import pytest
 
+from cluster.observe.view.model import ClusterView
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import BACK, DEAD, KILLED, QUIET, SECOND, START, scene_at, split_story
 from tui.draw.frame import Button
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.overview.screen import arrange_panels, paint
-from tui.view.model import ClusterView
 
 SIZES = [(80, 24), (120, 36), (200, 55)]
 

@@ -8,6 +8,9 @@ from functools import partial
 import pytest
 
 from cluster.config import SECOND
+from cluster.observe.details.incident_stages import incident_stages
+from tests.system.truth.runs.scenarios import Scenario
+from tests.system.truth.runs.schedules import LONG_PREFIX, Schedule, ScheduleRun, draw_schedule
 from tests.tui.screens.overview.layout_checks import (
     Drawing,
     misplaced_labels,
@@ -16,8 +19,6 @@ from tests.tui.screens.overview.layout_checks import (
     untimed_stages,
 )
 from tests.tui.screens.overview.simulated import card_regions
-from tests.tui.truth.scenarios import Scenario
-from tests.tui.truth.schedules import LONG_PREFIX, Schedule, ScheduleRun, draw_schedule
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.explain.followed import followed_copies, highlighted_key
@@ -29,7 +30,6 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.overview.columns_panel import paint_columns_panel
 from tui.screens.overview.screen import arrange_panels
 from tui.screens.overview.stage_panel import paint_stage_picture
-from tui.status.details.incident_stages import incident_stages
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
 

@@ -4,8 +4,10 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts.observer import WatchSampled
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.model import ClusterView
+from tests.cluster.observe.mastered import two_masters
 from tests.tui.picture import target_at
-from tests.tui.status.mastered import two_masters
 from tests.tui.story import (
     DEAD,
     DEAD_STATE,
@@ -22,10 +24,8 @@ from tests.tui.story import (
 )
 from tui.draw.frame import Frame, ScreenLink, style_by_id
 from tui.draw.panel import Box
-from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.overview.membership_panel import paint_membership_panel
-from tui.view.model import ClusterView
 
 NARROW, WIDE = (42, 7), (62, 8)
 

@@ -7,17 +7,17 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage
 from cluster.config import SECOND
+from cluster.observe.fold.fold import fold
+from cluster.observe.health.findings import assess_health
+from cluster.observe.view.model import ClusterView
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import DEAD, story
 from tui.explain.chapters import current_chapter
 from tui.explain.stages import recent_incident
-from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.events.stage_groups import without_other_incidents
 from tui.screens.overview.screen import paint
 from tui.screens.panels.event_list import merged_event_rows
-from tui.status.health.findings import assess_health
-from tui.view.model import ClusterView
 
 pytestmark = pytest.mark.slow
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from tests.system.truth.judges.picture_checks import marks_of
+from tests.system.truth.judges.walk_checks import drawn_stop
 from tests.tui.screens.overview.simulated import SimulatedCluster
-from tests.tui.truth.picture_checks import marks_of
-from tests.tui.truth.walk_checks import drawn_stop
 from tui.screens.overview.step_rows import BLANK
 
 pytestmark = pytest.mark.slow

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import MS, SECOND
+from cluster.observe.health.verdict import verdict
+from cluster.observe.state.nodes.node_states import node_states
 from tests.tui.screens.overview.simulated import SimulatedCluster, figures
 from tests.tui.screens.overview.test_caption import caption_of
 from tui.screens.overview.membership_panel import membership_status
 from tui.screens.overview.screen import paint
-from tui.status.health.verdict import verdict
-from tui.status.state.node_states import node_states
 
 pytestmark = pytest.mark.slow
 

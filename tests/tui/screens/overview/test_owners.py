@@ -10,13 +10,13 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.observer import WindowTried
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.model import OBSERVER
+from tests.system.truth.judges.owner_checks import BAR, panel_text
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster, figures
-from tests.tui.truth.owner_checks import BAR, panel_text
-from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.registry import paint_screen
-from tui.view.model import OBSERVER
 
 pytestmark = [pytest.mark.wording, pytest.mark.slow]
 

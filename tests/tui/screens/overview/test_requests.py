@@ -10,16 +10,20 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import HintStored
+from cluster.observe.health.advice.advice import operator_advice
+from cluster.observe.health.verdict import brief_verdict
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.stories.sequence import operation_label_variants
+from cluster.protocol.store.ring import partition_of
 from cluster.sim.interactive.manual_requests import ManualRequest
-from cluster.store.ring import partition_of
-from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+from tests.system.truth.judges.owner_checks import panel_text
+from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tests.tui.headless import dashboard, see, shown
 from tests.tui.screens.overview.layout_checks import Drawing, misplaced_labels
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster, cards
 from tests.tui.story import DEAD
-from tests.tui.truth.late_observer import LateObserver, Schedule
-from tests.tui.truth.owner_checks import panel_text
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import PicturedStory, pictured_story
 from tui.explain.write_steps import is_counted_copy
@@ -30,10 +34,6 @@ from tui.screens.overview.screen import paint
 from tui.screens.overview.step_rows import BLANK
 from tui.screens.panels.event_list import merged_event_rows
 from tui.screens.registry import paint_screen
-from tui.status.details.advice import operator_advice
-from tui.status.health.verdict import brief_verdict
-from tui.status.state.incident_accounts import incident_accounts
-from tui.status.stories.sequence import operation_label_variants
 
 SIZES = (80, 24), (120, 36)
 ZONES = "db-eu-west-1a", "db-eu-west-1b", "db-eu-west-2a", "db-us-east-1a", "db-us-east-1b"

@@ -10,10 +10,10 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS
+from tests.system.truth.runs.scenarios import Scenario
+from tests.system.truth.runs.schedules import Schedule, ScheduleRun, draw_schedule
 from tests.tui.screens.overview.layout_checks import STAGE_TIME
 from tests.tui.screens.overview.simulated import SimulatedCluster, card_regions
-from tests.tui.truth.scenarios import Scenario
-from tests.tui.truth.schedules import Schedule, ScheduleRun, draw_schedule
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import pictured_story
 from tui.explain.ring_state import ring_state

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.values.evidence import Evidence, Replica, Requirement
+from cluster.values.observer.evidence import Evidence, Replica, Requirement
 from tests.tui.observed_cluster import ObservedCluster
 from tests.tui.screens.ring_scenes import redis
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.explain.ring_state import ring_state
 from tui.scene import Scene
-from tui.screens.observed.picture import paint_cluster_panel
+from tui.screens.external.picture import paint_cluster_panel
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 
 

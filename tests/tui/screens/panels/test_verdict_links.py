@@ -8,12 +8,12 @@ import re
 
 import pytest
 
-from cluster.values.findings import Finding
+from cluster.observe.health.verdict import SHORT_MAX, TEXT_MAX, brief_verdict, verdict
 from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
 from tests.tui.story import DEAD, KILLED, N4, QUIET, SUSPECTED, view_at
 from tui.draw.frame import ScreenLink
 from tui.screens.panels.links import find_text_links, link_for_finding, status_line_links
-from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, brief_verdict, verdict
 
 MOMENTS = [QUIET, KILLED + 500_000, SUSPECTED, DEAD, DEAD + 4_000_000, DEAD + 12_000_000]
 NUMBER_START = re.compile(r"(?<![\w.-])\d")

@@ -7,7 +7,7 @@ from functools import cache
 import pytest
 
 from cluster.config import HeldTimer
-from cluster.inputs import HoldCommand
+from cluster.protocol.inputs import HoldCommand
 from cluster.sim.interactive.commands import SimCommand, SimResponse
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.screens.ring.nodes import running_nodes

@@ -7,16 +7,16 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.facts.observer import WorkloadCounted
+from cluster.observe.fold.fold import fold
+from cluster.observe.health.cluster_state import cluster_state
+from cluster.observe.view.model import ClusterView
 from cluster.sim.faults import TimedFault
-from tests.tui.status import mastered
-from tests.tui.truth.run import Run, setup_of
+from tests.cluster.observe import mastered
+from tests.system.truth.runs.run import Run, setup_of
 from tui.explain.claims import NO_WRITE_LOST, check_guarantees
 from tui.explain.forecast import upcoming_events
-from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
-from tui.status.health.cluster_state import cluster_state
-from tui.view.model import ClusterView
 
 
 def scene_after(facts):

@@ -7,15 +7,15 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact, Payload
 from cluster.facts.observer import WritesAudited, WritesCounted
+from cluster.observe.fold.fold import fold
+from cluster.observe.health.findings import assess_health
+from cluster.observe.view.model import LAB, ClusterView
 from cluster.values.members import NodeId
-from cluster.values.writes import NodeWrites
+from cluster.values.observer.writes import NodeWrites
 from tests.tui.story import END, QUIET, view_at
 from tui.explain.stages import RECENT_US, recent_incident
-from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.recovery.screen import paint
-from tui.status.health.findings import assess_health
-from tui.view.model import LAB, ClusterView
 
 N3 = NodeId("n3")
 COUNTS = WritesCounted((NodeWrites(N3, 700),), "workload.exs")

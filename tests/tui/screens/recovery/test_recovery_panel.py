@@ -10,10 +10,12 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import STAGES
+from cluster.observe.details.incident_stages import incident_stages
+from cluster.observe.wording.stage_text import TERMS
 from cluster.values.members import NodeId
+from tests.cluster.observe.mastered import USURPED, two_masters
 from tests.tui.picture import assert_known_roles
 from tests.tui.screens.overview.simulated import SimulatedCluster
-from tests.tui.status.mastered import USURPED, two_masters
 from tests.tui.story import (
     DEAD,
     KILLED,
@@ -30,8 +32,6 @@ from tui.draw.panel import Box
 from tui.explain.stages import RECENT_US, displayed_incident
 from tui.scene import Scene
 from tui.screens.recovery.panel import paint_recovery_panel
-from tui.status.details.incident_stages import incident_stages
-from tui.status.text.stage_text import TERMS
 
 TITLES = [TERMS[name].title for name in STAGES]
 

@@ -6,6 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
+from cluster.observe.details.incident_stages import incident_stages
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.names import Action
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import parse_fault
@@ -15,9 +19,7 @@ from tests.tui.story import DEAD, RECOVERED, SUSPECTED, scene_at
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.draw.frame import Button, ScreenLink
 from tui.explain.stages import displayed_incident
-from tui.fold.fold import fold
-from tui.keys import resolve_action
-from tui.names import Action
+from tui.keymap import resolve_action
 from tui.scene import Scene
 from tui.screens.recovery.screen import paint
 from tui.screens.recovery.stage_selection import (
@@ -26,8 +28,6 @@ from tui.screens.recovery.stage_selection import (
     drawn_stage_messages,
     with_story_of_drawn_stage,
 )
-from tui.status.details.incident_stages import incident_stages
-from tui.view.model import ClusterView
 
 ON_TAB = Selection(screen="recovery")
 SIZES = [(80, 24), (100, 36), (120, 24), (120, 36), (200, 55)]

@@ -8,16 +8,16 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import LAN, SECOND
+from cluster.observe.health.verdict import verdict
+from cluster.observe.recording.rec_format import RecordedMark, TimelineStatus
+from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tests.tui.screens.overview.simulated import InspectedCluster
 from tests.tui.story import DEAD, scene_at
-from tests.tui.truth.late_observer import LateObserver, Schedule
 from tui.draw.frame import Frame
 from tui.explain.forecast import upcoming_events
-from tui.recording.rec_format import RecordedMark, TimelineStatus
 from tui.scene import Scene
 from tui.screens.chrome.timeline import paint_timeline_row
 from tui.screens.registry import paint_screen
-from tui.status.health.verdict import verdict
 
 pytestmark = pytest.mark.wording
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.node import Node
+from cluster.node.node import Node
 from tests.tui.screens.overview.simulated import SimulatedCluster
 
 

@@ -10,7 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.store.ring import partition_of
+from cluster.observe.state.data.placement import locate_partition
+from cluster.observe.view.glyphs import SETS, GlyphSet, ascii_only
+from cluster.protocol.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tests.tui.narrator import names, table
@@ -19,10 +21,8 @@ from tests.tui.screens.ring_scenes import after_join, cluster_of
 from tests.tui.story import KILLED, SECOND, scene_at, split_story
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
-from tui.glyphs import SETS, GlyphSet, ascii_only
 from tui.scene import Scene
 from tui.screens.ring.band_panel import paint_band_panel
-from tui.status.state.placement import locate_partition
 
 SMALL, MEDIUM, LARGE = SIZES = (24, 17), (38, 22), (64, 36)
 FIVE, SIX = (table(tuple(names(count))) for count in (5, 6))

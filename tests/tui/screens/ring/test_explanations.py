@@ -11,10 +11,10 @@ from msgspec import msgpack
 from msgspec.structs import replace
 
 from cluster.config import MS
+from cluster.observe.view.model import ClusterView
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster
 from tui.scene import ON_STAGE, Scene
 from tui.screens.registry import paint_screen
-from tui.view.model import ClusterView
 
 pytestmark = [pytest.mark.wording, pytest.mark.slow]
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from tests.tui.truth.adapter_views import ADAPTER_VIEWS
+from tests.system.truth.runs.adapter_views import ADAPTER_VIEWS
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
 from tui.scene import Scene
-from tui.screens.observed.picture import paint_cluster_panel
+from tui.screens.external.picture import paint_cluster_panel
 
 SYSTEMS = ("redis", "etcd", "cassandra", "couchdb", "rabbitmq")
 QUICK = ("rabbitmq/alarms", "redis/master_rejects_writes/aof")

@@ -11,6 +11,7 @@ from math import atan2, tau
 import pytest
 from msgspec.structs import replace
 
+from cluster.observe.state.data.placement import hash_position_text
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.screens.step_pictures import LARGE, SMALL, assert_paints_at_any_size, in_step
 from tui.draw.frame import Frame
@@ -19,7 +20,6 @@ from tui.guided import StepPicture
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.screens.ring.band_panel import paint_band_panel
-from tui.status.state.placement import hash_position_text
 
 pytestmark = pytest.mark.slow
 

@@ -9,12 +9,12 @@ from typing import NamedTuple
 import pytest
 from msgspec.structs import replace
 
-from cluster.store.ring import Ring
+from cluster.protocol.store.ring import Ring
+from tests.system.truth.judges.number_checks import panels
+from tests.system.truth.judges.placement_checks import false_statements, modulo_percent, score
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster
 from tests.tui.screens.ring.nodes import running_nodes
 from tests.tui.screens.step_pictures import LARGE, LOW, SMALL, assert_paints_at_any_size, in_step
-from tests.tui.truth.number_checks import panels
-from tests.tui.truth.placement_checks import false_statements, modulo_percent, score
 from tui.guided import StepPicture
 from tui.scene import Scene
 from tui.screens.registry import paint_screen

@@ -6,14 +6,14 @@ from itertools import pairwise
 
 import pytest
 
+from cluster.observe.health.findings import health_findings
+from tests.cluster.observe.scenarios import SCENARIOS
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.screens.ring.nodes import running_nodes
-from tests.tui.status.scenarios import SCENARIOS
 from tui.explain.ring_state import ring_state
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.ring.screen import paint
-from tui.status.health.findings import health_findings
 
 
 def green_partitions(scene: Scene) -> set[int]:

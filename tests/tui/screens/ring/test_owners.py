@@ -11,6 +11,8 @@ from math import atan2, tau
 import pytest
 from msgspec.structs import replace
 
+from cluster.observe.state.data.placement import recent_ring_change
+from cluster.observe.view.model import NodeView
 from cluster.values.members import NodeId
 from tests.tui.narrator import names, table
 from tests.tui.observed_cluster import NAMES, ObservedCluster, even_layout
@@ -20,11 +22,9 @@ from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
 from tui.explain.ring_state import node_initials
 from tui.scene import Scene
-from tui.screens.observed.picture import paint_cluster_panel
+from tui.screens.external.picture import paint_cluster_panel
 from tui.screens.panels.cluster_picture.panel import paint_ring_panel
 from tui.screens.registry import paint_screen
-from tui.status.state.placement import recent_ring_change
-from tui.view.model import NodeView
 
 FIVE, SIX = (table(tuple(names(count))) for count in (5, 6))
 

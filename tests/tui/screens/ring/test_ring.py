@@ -10,12 +10,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from cluster.observe.view.glyphs import GlyphSet, ascii_only
+from cluster.observe.view.model import ClusterView
 from cluster.values.members import NodeId
+from tests.cluster.observe.mastered import two_masters
+from tests.cluster.observe.sources.pictured import scene_of as serf
 from tests.tui.narrator import names, table
 from tests.tui.picture import assert_golden, assert_golden_body, assert_known_roles
 from tests.tui.screens.ring_scenes import cluster_of, redis
-from tests.tui.sources.pictured import scene_of as serf
-from tests.tui.status.mastered import two_masters
 from tests.tui.story import (
     DEAD,
     KILLED,
@@ -33,12 +35,10 @@ from tui.draw.node_box import NodeBox
 from tui.draw.node_layout import overlaps_any
 from tui.draw.panel import Box
 from tui.draw.ring_band import Arc
-from tui.glyphs import GlyphSet, ascii_only
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.panel import paint_ring_panel
 from tui.screens.panels.ownership import paint_ownership_panel
 from tui.screens.ring.screen import paint
-from tui.view.model import ClusterView
 
 SPLIT = KILLED + 5 * SECOND
 FIVE = table(tuple(names(5)))

@@ -10,14 +10,14 @@ from math import atan2, hypot, tau
 import pytest
 from msgspec.structs import replace
 
-from cluster.store.ring import partition_of
+from cluster.observe.view.glyphs import SETS, ascii_only
+from cluster.protocol.store.ring import partition_of
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.screens.ring.nodes import running_nodes
 from tui.draw.frame import ClickRegion, Frame, style_by_id
 from tui.draw.panel import Box
 from tui.explain.forecast import upcoming_events
-from tui.glyphs import SETS, ascii_only
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.screens.ring.band_panel import paint_band_panel

@@ -10,6 +10,11 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
+from cluster.observe.fold.fold import fold
+from cluster.observe.view.followed_key import FollowedKey
+from cluster.observe.view.glyphs import ascii_only
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.text_width import text_width
 from cluster.sim.interactive.commands import AdvanceTime, Setup, SimCommand
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import WatchSession
@@ -23,14 +28,9 @@ from tui.draw.panel import Box
 from tui.draw.ring_band import segment_label_boxes
 from tui.explain.followed import followed_copies
 from tui.explain.ring_state import highlighted_key_location, ring_state
-from tui.fold.fold import fold
-from tui.glyphs import ascii_only
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.description import describe_cluster
 from tui.screens.panels.cluster_picture.panel import drawing_box, paint_ring_panel
-from tui.view.followed_key import FollowedKey
-from tui.view.model import ClusterView
-from tui.view.text_width import text_width
 
 SMALL, MEDIUM, LARGE = SIZES = (38, 17), (58, 27), (94, 46)
 """The sizes of the Overview's Ring panel at 80x24, 120x36 and 200x55."""

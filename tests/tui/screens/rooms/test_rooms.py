@@ -11,6 +11,12 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
+from cluster.observe.details.room_lanes import LINGER_US, room_cells_by_node
+from cluster.observe.fold.fold import fold
+from cluster.observe.state.nodes.agreement import member_agreement
+from cluster.observe.view.format import duration
+from cluster.observe.view.glyphs import ascii_only
+from cluster.observe.view.model import ClusterView
 from cluster.values.members import NodeId
 from tests.tui.narrator import MS, N4, START
 from tests.tui.picture import assert_golden_body, assert_known_roles, target_at
@@ -33,16 +39,10 @@ from tests.tui.rooms_story import (
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.draw.frame import ROOM, Frame, style_by_id
-from tui.fold.fold import fold
-from tui.glyphs import ascii_only
-from tui.keys import resolve_action
+from tui.keymap import resolve_action
 from tui.scene import Scene
 from tui.screens.rooms.screen import choose_detail_level, paint
 from tui.screens.sheets.help import paint_help
-from tui.status.details.room_lanes import LINGER_US, room_cells_by_node
-from tui.status.state.agreement import member_agreement
-from tui.view.format import duration
-from tui.view.model import ClusterView
 
 SIZES = [(120, 36), (80, 24)]
 Tell = Callable[[], tuple[Fact, ...]]
@@ -147,7 +147,7 @@ def test_aggregated_mark_shows_the_worst_state_and_the_room_count() -> None:
 @pytest.mark.parametrize("most", [0, 1, 7, 40, 200, 2_000, 10_000])
 @pytest.mark.parametrize("rows", [1, 2, 4])
 def test_the_densest_lane_always_fits(most: int, rows: int) -> None:
-    from tui.status.details.room_lanes import RoomCell
+    from cluster.observe.details.room_lanes import RoomCell
 
     cells = [RoomCell(n, f"room-{n}", "serving") for n in range(most)]
     grain = choose_detail_level({N4: cells}, 70, rows)

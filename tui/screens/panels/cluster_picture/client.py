@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.details.key_copies import KeyCopies
+from cluster.observe.details.key_writes import KeyWrite
+from cluster.observe.state.nodes.liveness import has_exited
+from cluster.observe.stories.message_wording import WriteOutcome
+from cluster.observe.view.key_operation import KeyOperation, KeyOutcome
 from cluster.values.key_names import escape_key
 from tui.draw.cluster_diagram import ClientBox
 from tui.explain.followed import followed_copies
 from tui.scene import Scene
-from tui.status.details.key_copies import KeyCopies
-from tui.status.details.key_writes import KeyWrite
-from tui.status.state.liveness import has_exited
-from tui.status.stories.message_wording import WriteOutcome
-from tui.view.key_operation import KeyOperation, KeyOutcome
 
 WAITING: Final = "waiting…"
 _RESULTS: Final[dict[KeyOutcome, tuple[str, str]]] = {

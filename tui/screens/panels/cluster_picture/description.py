@@ -4,6 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.details.key_copies import NodeCopy
+from cluster.observe.health.incidents import one_way_cuts_text
+from cluster.observe.state.assessment import assess
+from cluster.observe.state.data.placement import PartitionLocation, format_slot_range, master_ranges
+from cluster.observe.state.sides import links_cut_both_ways, links_cut_one_way
 from cluster.values.key_names import escape_key, is_about_key
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
@@ -41,15 +46,6 @@ from tui.screens.panels.cluster_picture.values import (
     pictured_copies,
     stored_value,
 )
-from tui.status.details.key_copies import NodeCopy
-from tui.status.health.incidents import one_way_cuts_text
-from tui.status.state.assessment import assess
-from tui.status.state.placement import (
-    PartitionLocation,
-    format_slot_range,
-    master_ranges,
-)
-from tui.status.state.sides import links_cut_both_ways, links_cut_one_way
 
 _CUT_LINKS_MAX: Final = 4
 _KEY_WIDTHS: Final = (24, 14, 9)

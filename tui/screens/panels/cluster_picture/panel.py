@@ -4,6 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.health.absences import down_or_unreachable
+from cluster.observe.state.assessment import assess
+from cluster.observe.state.data.placement import PartitionLocation
+from cluster.observe.view.format import join_spaced
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.names import ScreenName
+from cluster.observe.view.text_width import text_width
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow
@@ -28,22 +35,11 @@ from tui.explain.ring_state import (
     short_node_labels,
     shorten,
 )
-from tui.glyphs import SETS
-from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture.description import arrows_and_legend, build_diagram
 from tui.screens.panels.cluster_picture.nodes import connected_node_pairs
 from tui.screens.panels.cluster_picture.summary import ClusterSummary, summarise_cluster
 from tui.screens.panels.cluster_picture.values import caption_variants, pictured_copies
-from tui.status.health.absences import down_or_unreachable
-from tui.status.state.assessment import assess
-from tui.status.state.placement import (
-    PartitionLocation,
-)
-from tui.view.format import (
-    join_spaced,
-)
-from tui.view.text_width import text_width
 
 _TAG_WIDTH_MAX: Final = 24
 _CAPTION_ROWS_MIN: Final = 18

@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.observe.health.findings import assess_health
+from cluster.observe.state.assessment import Assessment, assess
+from cluster.observe.state.data.placement import Health, RingHealth
+from cluster.observe.state.requirements import outdated_replicas
+from cluster.observe.state.system import unready_nodes
+from cluster.observe.view.format import format_ring_share, percent_of_ring
+from cluster.observe.view.glyphs import SETS
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import StyledVariants
 from tui.draw.ring_band import Arc
 from tui.explain.ring_state import ring_state
-from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.outdated import outdated_status
-from tui.status.health.findings import assess_health
-from tui.status.state.assessment import Assessment, assess
-from tui.status.state.placement import Health, RingHealth
-from tui.status.state.requirements import outdated_replicas
-from tui.status.state.system import unready_nodes
-from tui.view.format import format_ring_share, percent_of_ring
 
 NEED_FALLBACK: Final = "need a fallback"
 REQUESTS_FAIL: Final = "requests fail"

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.details.key_copies import NO_COPIES, CopyState, KeyCopies, NodeCopy
+from cluster.observe.state.data.placement import PartitionLocation
 from tui.draw.node_box import StoredValue, ValueKind
 from tui.explain.followed import followed_copies
 from tui.scene import Scene
-from tui.status.details.key_copies import NO_COPIES, CopyState, KeyCopies, NodeCopy
-from tui.status.state.placement import PartitionLocation
 
 _KINDS: Final[dict[CopyState, ValueKind]] = {
     "current": "current",

@@ -1,0 +1,86 @@
+"""Pairs the traced writes of the followed key with the versions that they stored.
+
+The nodes report the outcome of a write but never its value, and an observer reports values but not
+their outcomes. A version has the time of its write, so it belongs to the write that was then running.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from msgspec import DecodeError
+from msgspec.json import decode
+
+from cluster.config import SECOND, TimeUs
+from cluster.facts.node import OperationFinished
+from cluster.observe.details.key_detail import value_text
+from cluster.observe.stories.message_wording import WRITE_OUTCOMES, WriteOutcome
+from cluster.observe.view.followed_key import FollowedKey, TracedWrite
+from cluster.values.members import NodeId
+from cluster.values.replicas import SiblingJson
+
+VersionId = tuple[TimeUs, int]
+"""The time and the size of a version. Neither changes if a master renumbers it or its value is hidden."""
+
+_LATE_WRITE_US: Final = 5 * SECOND
+"""Time after its start within which a write with an unknown outcome is expected to reach a disk."""
+
+
+class KeyWrite(NamedTuple):
+    """One write of the followed key, as its client saw it."""
+
+    node: NodeId
+    """The node that received the request."""
+    began: TimeUs
+    outcome: WriteOutcome
+    result: OperationFinished | None
+    value: str = ""
+    """The value as printable text. Empty if no node was seen to store it."""
+    version_id: VersionId | None = None
+
+
+def version_id_of(version: SiblingJson) -> VersionId:
+    return version.written_at, version.size
+
+
+def unquoted_text(version: SiblingJson) -> str:
+    """Return a version's value as printable text."""
+    text = _set_elements(version) or value_text(version, quote="") or '""'
+    return text if text.isprintable() else f"{version.size} bytes"
+
+
+def _set_elements(version: SiblingJson) -> str:
+    """Return "eggs, milk" for a set, or an empty string if the version is no complete set."""
+    try:
+        elements = decode(version.value, type=list[str]) if version.kind == "set" else []
+    except DecodeError:
+        return ""
+    return ", ".join(elements)
+
+
+def key_writes(followed: FollowedKey) -> tuple[KeyWrite, ...]:
+    """Return the traced writes of the followed key, oldest first."""
+    unclaimed = {version_id_of(version): version for version in followed.versions}
+    writes: dict[TracedWrite, KeyWrite] = {}
+    # A saved write certainly has a version, so it chooses before a write that might have none.
+    for traced in sorted(followed.writes, key=lambda w: (_outcome_of(w) != "saved", -w.began)):
+        write = KeyWrite(traced.node, traced.began, _outcome_of(traced), traced.result)
+        candidates = [each for each in unclaimed if _could_store(write, written_at=each[0])]
+        if candidates:
+            version_id = min(candidates)
+            value = unquoted_text(unclaimed.pop(version_id))
+            write = write._replace(value=value, version_id=version_id)
+        writes[traced] = write
+    return tuple(writes[traced] for traced in followed.writes)
+
+
+def _outcome_of(write: TracedWrite) -> WriteOutcome:
+    return "pending" if write.result is None else WRITE_OUTCOMES[write.result.outcome]
+
+
+def _could_store(write: KeyWrite, *, written_at: TimeUs) -> bool:
+    if write.outcome == "refused":
+        return False
+    took_us = write.result.took_us if write.result is not None else 0
+    span_us = took_us if write.outcome == "saved" else max(took_us, _LATE_WRITE_US)
+    return write.began <= written_at <= write.began + span_us

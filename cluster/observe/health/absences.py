@@ -1,0 +1,95 @@
+"""Names the reason why nodes are absent.
+
+Peers declare a paused node and a wiped node dead, like a killed one. The reader needs to tell them
+apart, because one returns with its memory, one with its disk, and one with nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from cluster.observe.health.statements import sorted_nodes
+from cluster.observe.state.assessment import assess
+from cluster.observe.state.nodes.diagnoses import Diagnosis, diagnose_nodes
+from cluster.observe.state.nodes.liveness import are_stopped
+from cluster.observe.state.nodes.node_states import NOT_READY, injected_cause, state_predicate
+from cluster.observe.state.system import engine_info, unready_nodes
+from cluster.observe.view.format import joined
+from cluster.observe.view.model import ClusterView
+from cluster.values.members import STOPPED, NodeId
+
+_UNPROVEN: Final[dict[Diagnosis, tuple[str, str]]] = {
+    "silent": ("is stopped or cut off", "are stopped or cut off"),
+    "unread": ("is not reporting", "are not reporting"),
+    "refused": ("refuses connections", "refuse connections"),
+}
+"""What the observer can say in place of "is dead" or "is down", for one node and for several."""
+
+
+def known_absence(view: ClusterView, name: NodeId) -> str:
+    """Return the reason for a node's absence, or an empty string if the reason is unknown.
+
+    The fault injector reports "paused" and "wiped", and the node itself reports "stopped" and
+    "not ready".
+    """
+    if name in unready_nodes(view):
+        return NOT_READY
+    cause = injected_cause(view, view.nodes[name]) if name in view.nodes else ""
+    return "" if cause == "killed" else cause
+
+
+def down_or_unreachable(view: ClusterView, now: int, names: Iterable[NodeId]) -> str:
+    """Return the word for nodes that their peers have lost. An external system's member is down if
+    that system says so.
+    """
+    names = list(names)
+    if {known_absence(view, name) for name in names} == {STOPPED}:
+        return STOPPED
+    is_down = engine_info(view) is not None or are_stopped(view, names, now)
+    return "down" if is_down else "unreachable"
+
+
+def absence_predicate(
+    view: ClusterView, now: int, name: NodeId, state: str, *, many: bool = False
+) -> str:
+    """Return what is known about a node in this state, such as "is dead" or "was wiped"."""
+    unproven = _UNPROVEN.get(diagnose_nodes(view, now).get(name, ""))
+    if unproven and state in ("dead", "down", "removed"):
+        return unproven[many]
+    if state == "down":
+        state = down_or_unreachable(view, now, [name])
+    return state_predicate(known_absence(view, name) or state, many=many)
+
+
+def absences_text(view: ClusterView, now: int, states: Mapping[NodeId, str]) -> str:
+    """Describe nodes by their states, as in "n2 and n4 are dead; n3 is paused"."""
+    nodes = (view.nodes[name] for name in states if name in view.nodes)
+    killed = [node.name for node in nodes if injected_cause(view, node) == "killed"]
+    if len({states[name] for name in killed}) > 1:  # They differ only in how far detection has got.
+        states = {**states, **dict.fromkeys(killed, "killed")}
+    groups: dict[str, list[NodeId]] = {}
+    for name, state in states.items():
+        groups.setdefault(absence_predicate(view, now, name, state), []).append(name)
+    clauses: list[str] = []
+    for names in groups.values():
+        predicate = absence_predicate(view, now, names[0], states[names[0]], many=len(names) > 1)
+        clauses.append(f"{joined(sorted_nodes(names))} {predicate}")
+    return "; ".join(clauses)
+
+
+def still_degraded_text(view: ClusterView, now: int, removed: Iterable[NodeId]) -> str:
+    """Explain why a cluster stays degraded although it has replaced the `removed` nodes. Return an
+    empty string if it has another problem, or if one of those nodes is only unreachable.
+
+    The text says that the replicas are complete if they are, because "degraded" suggests otherwise.
+    """
+    assessment, states = assess(view, now), dict.fromkeys(removed, "down")
+    if assessment.is_external or assessment.open_incidents or assessment.has_lost_data:
+        return ""
+    if assessment.unreachable or not states.keys().isdisjoint(assessment.membership.observers):
+        return ""
+    absences = absences_text(view, now, states)
+    if assessment.replicas and min(assessment.replicas) >= assessment.health.wanted:
+        return f"Replicas are complete, but {absences}"
+    return f"Still degraded because {absences}"

@@ -1,0 +1,1 @@
+"""The steps that an operator can take for each finding."""

@@ -1,0 +1,104 @@
+"""The advice about writes that a `failover` cluster is about to discard, or has discarded.
+
+When two masters meet, the one whose name sorts first stays (`cluster.node.masters.failover`). Healing a
+split, or resuming a paused master, therefore loses the other master's writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.observe.health.advice.advice_step import AdviceStep
+from cluster.observe.health.findings import assess_health
+from cluster.observe.health.statements import sorted_nodes
+from cluster.observe.state.assessment import Assessment, assess
+from cluster.observe.state.masters import followers
+from cluster.observe.state.nodes.diagnoses import ABSENT
+from cluster.observe.view.format import joined
+from cluster.observe.view.model import ClusterView
+from cluster.observe.wording.commands import accept_loss_command, address_of, own_command
+from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+
+
+def discard_findings(view: ClusterView, now: int) -> list[Finding]:
+    """Return the alarms about discarded writes that a master had acknowledged."""
+    entries = assess_health(view, now).entries
+    losses = (entry.finding for entry in entries if entry.rule.state == "DATA LOSS")
+    return [finding for finding in losses if finding.code == "writes-discarded"]
+
+
+def discard_advice(view: ClusterView, now: int) -> Iterator[AdviceStep]:
+    """Yield the warnings that must precede a repair, and the step that follows a loss."""
+    assessment = assess(view, now)
+    if assessment.architecture != "failover":
+        return
+    if len(assessment.masters) > 1:
+        yield _several_masters_warning(assessment)
+    elif assessment.is_split:
+        yield AdviceStep(
+            "Before you heal the network, stop the clients that write. Each side chooses a master, "
+            "and the writes of all but one will be discarded.",
+            at_risk=list(view.nodes),
+        )
+    yield from _absent_master_warnings(assessment)
+    if discard_findings(view, now):
+        yield AdviceStep(
+            "The discarded writes can't be recovered from the cluster. Have the clients repeat those "
+            "that the values still lack. Repair a counter, set or map with updates, because a PUT "
+            f"turns it into a plain value. Then run {accept_loss_command(assessment)}."
+        )
+
+
+def _several_masters_warning(assessment: Assessment) -> AdviceStep:
+    winner, *others = sorted(assessment.masters)
+    losers: list[NodeId] = []
+    for master in others:
+        losers += [master, *followers(assessment.view, assessment.now, master)]
+        if (side := assessment.side_of(master)) and winner not in side.nodes:
+            losers += side.nodes
+    names = joined(sorted_nodes(losers), len(losers))
+    if assessment.view.nodes[winner].new_disks or assessment.view.nodes[winner].lost_partitions:
+        # A master that started without the data merges that of its followers.
+        text = "Healing the network can discard acknowledged writes. First stop all clients."
+        return AdviceStep(text, at_risk=list(assessment.view.nodes))
+    warning = (
+        f"Healing the network discards the writes made through {names} since the split, because "
+        f"{winner} stays master. First stop the clients of {names}, or send them to {winner}, and "
+        f"read the keys that you need from {others[0]}."
+    )
+    text = f"{warning} {_key_list(assessment, others[0])} lists them."
+    return AdviceStep(text, (text, warning), at_risk=losers)
+
+
+def _absent_master_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
+    """Warn about the dead members that might be running, with a master of their own."""
+    absent = assessment.nodes_with(*ABSENT)
+    present = sorted_nodes(name for side in assessment.sides for name in side.nodes)
+    if set(absent).isdisjoint(assessment.down) or not present:
+        return
+    master = min(assessment.masters or present)
+    if rivals := [name for name in absent if name < master]:
+        yield AdviceStep(
+            f"If {' or '.join(rivals)} is only paused or cut off, it can return as a second master "
+            f"and discard the writes made through {joined(present)}. To keep those writes instead "
+            f"of its own, stop that node with kill -9, and restart it when it can reach {master}.",
+            at_risk=present,
+        )
+    if others := [name for name in absent if name > master]:
+        text = (
+            f"If {' or '.join(others)} is only cut off, it can be a second master. Healing the "
+            f"network then discards the writes made through {joined(absent)}, so first stop the "
+            "clients there, and read the keys that you need. On that side, "
+            f"{_key_list(assessment, others[0])} lists the keys of {others[0]}."
+        )
+        short = (
+            f"A second master might serve {joined(absent)}. Healing the network would discard its "
+            "writes, so first read them."
+        )
+        with_command = f"{short} {_key_list(assessment, others[0])} lists its keys."
+        yield AdviceStep(text, (text, with_command, short), at_risk=absent)
+
+
+def _key_list(assessment: Assessment, name: NodeId) -> str:
+    return own_command("kv", "list", "--here", "--at", address_of(assessment.view, name))

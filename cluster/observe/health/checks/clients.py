@@ -1,0 +1,330 @@
+"""Decides whether requests work. Every finding and every output takes that from `client_effect`.
+
+The outcome for a node follows from the assessment of its side, so an idle cluster has one too.
+Measured failures overrule it. Measured successes refute only that all writes fail, because they cover
+only some keys, and a workload that retries on other nodes hides the failures of one node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final, Literal, NamedTuple
+
+from cluster.analysis.percentages import format_percent
+from cluster.config import SECOND
+from cluster.observe.health.checks.network import nodes_without_tcp_quorum
+from cluster.observe.health.refusals import (
+    SPAN_US,
+    MeasuredFailures,
+    has_failing_writes,
+    has_saved_writes,
+    measured_failures,
+)
+from cluster.observe.health.statements import SHORT_NAMES_MAX, info_finding, sorted_nodes
+from cluster.observe.state.assessment import Assessment, Side
+from cluster.observe.state.data.ring_options import nodes_by_ring_options
+from cluster.observe.state.nodes.diagnoses import ABSENT, FAILED_DISK, has_failing_api
+from cluster.observe.state.nodes.liveness import is_kept_waiting
+from cluster.observe.state.nodes.request_failures import member_failures
+from cluster.observe.state.system import is_inspected
+from cluster.observe.view.format import counted, joined, singular_or_plural
+from cluster.observe.view.memo import IdentityCache
+from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+from cluster.values.snapshot import RECENT_US
+
+Outcome = Literal["served", "failing", "unknown"]
+"""Whether all requests through a node succeed, some or all of them fail, or the reports don't say."""
+EffectKind = Literal[
+    "unknown", "unverified", "served", "can-time-out", "reads-incomplete",
+    "some-failed", "some-fail", "some-nodes-fail", "reads-fail", "writes-fail", "none-served",
+]  # fmt: skip
+"""The subcodes of `client-effect`, and "unknown" for a cluster that can't be assessed."""
+
+
+class ClientEffect(NamedTuple):
+    """What happens to the requests of clients at present."""
+
+    kind: EffectKind
+    text: str = ""
+    """A sentence without a final period. It is empty if the effect is unknown."""
+    short: str = ""
+    nodes: tuple[NodeId, ...] = ()
+    """The running nodes through which every request fails."""
+    shortest: str = ""
+    """The fewest words that still say what fails, for a verdict that lacks room."""
+    outcomes: Mapping[NodeId, Outcome] = {}
+    """The outcome for each serving node that was read. Nothing is claimed about other nodes."""
+    writing: tuple[NodeId, ...] = ()
+    """The nodes through which every write succeeds."""
+    scope: str = ""
+    """A suffix such as " through n1 and n2", or an empty string if no other node can be serving."""
+
+    @property
+    def where(self) -> str:
+        """The fewest words that name or count `nodes`, or an empty string if there are none."""
+        return f"Requests fail on {joined(self.nodes, 1)}" if self.nodes else ""
+
+    @property
+    def is_impaired(self) -> bool:
+        """Whether requests fail, or can fail. No total has a green mark then."""
+        return self.kind not in ("unknown", "served")
+
+    @property
+    def fails(self) -> bool:
+        """Whether some requests certainly fail."""
+        return self.is_impaired and self.kind not in (
+            "unverified",
+            "can-time-out",
+            "reads-incomplete",
+        )
+
+
+UNKNOWN_EFFECT: Final = ClientEffect("unknown")
+_SOME_WRITES_FAIL: Final = "Some writes fail"
+_WRITES_CAN_FAIL: Final = "Writes can fail"
+_EFFECTS: Final = IdentityCache[ClientEffect](8)
+_RATE_CODES: Final = {"some-fail": "few-answered", "some-nodes-fail": "client-answers"}
+"""The effects that don't say how many requests fail, and the codes of the findings that do."""
+
+
+def check_client_effect(assessment: Assessment) -> Iterator[Finding]:
+    """State the effect on clients, and the only rate that a screen shows while requests fail."""
+    effect = client_effect(assessment)
+    if effect.kind == "unknown":
+        return
+    yield info_finding(
+        "client-effect", effect.text, effect.short, subcode=effect.kind, nodes=effect.nodes
+    )
+    failures = measured_failures(assessment.view, assessment.now)
+    # The share that nodes report covers only the nodes that fail.
+    is_overall = failures is not None and failures.span_us == SPAN_US
+    if failures and failures.is_frequent and is_overall and effect.kind in _RATE_CODES:
+        short = f"{format_percent(failures.share)} of recent requests failed"
+        if failures.paused:
+            short += f" at {joined(failures.paused, SHORT_NAMES_MAX)}"
+        yield info_finding(_RATE_CODES[effect.kind], str(failures), short)
+
+
+def client_effect(assessment: Assessment) -> ClientEffect:
+    """Return whether requests work. Only its adapter can say that of an external system."""
+    if assessment.is_external or assessment.ring is None or not assessment.read_quorum:
+        return UNKNOWN_EFFECT
+    return _EFFECTS.get(assessment, None, lambda: _decide_effect(assessment))
+
+
+def _decide_effect(assessment: Assessment) -> ClientEffect:
+    has_wrong_node = any(node.has_wrong_options for node in assessment.live_nodes)
+    if has_wrong_node or len(nodes_by_ring_options(assessment)) > 1:
+        return UNKNOWN_EFFECT  # The assessment assumes that all nodes follow the same rules.
+    view, total = assessment.view, len(assessment.replicas)
+    unread = set(assessment.nodes_with("unread", *ABSENT) if is_inspected(view) else ())
+    unread.update(name for name in view.nodes if has_failing_api(view, name))
+    unread.update(member_failures(view, assessment.membership))
+    unread.difference_update(assessment.nodes_with("stopped"))
+    failures = _current_failures(assessment)
+    # A node that has found no peer serves requests only if it has made itself master.
+    blocked = [name for name in assessment.unjoined if name not in assessment.masters]
+    outcomes: dict[NodeId, Outcome] = dict.fromkeys(blocked, "failing")
+    unconnected = nodes_without_tcp_quorum(assessment)
+    writing: list[NodeId] = []
+    for side in assessment.sides:
+        predicted = _predict(assessment, side)
+        is_certain = not (side.is_impaired or side.depends_on_unread or side.blocked_keys)
+        for name in (name for name in side.nodes if name not in unread):
+            outcomes[name] = predicted
+            if (
+                name in side.without_master
+                or name in unconnected
+                or is_kept_waiting(view, view.nodes[name], assessment.now)
+                or not (side.readable or side.writable)
+            ):
+                outcomes[name] = "failing"
+                blocked.append(name)
+            elif predicted != "failing" and failures and name in failures.nodes:
+                outcomes[name] = "failing"
+            elif is_certain and len(side.writable) == total:
+                writing.append(name)
+    writing = [name for name in writing if not has_failing_writes(view, assessment.now, name)]
+    if unread and not outcomes:
+        return UNKNOWN_EFFECT
+    scope = f" through {joined(list(outcomes), SHORT_NAMES_MAX)}" if unread else ""
+    if len(blocked) == len(outcomes):
+        effect = _total_outage(blocked, scope)
+    elif blocked:
+        effect = _outage_of_some_nodes(assessment, blocked, outcomes, scope)
+    else:
+        effect = _partial_outage(assessment, scope, do_writes_succeed=len(writing) == len(outcomes))
+        effect = effect or _effect_without_outage(assessment, failures, scope)
+    if effect.kind in ("writes-fail", "none-served") and not unconnected:
+        effect = _with_saved_writes(assessment, effect, scope)
+    short = effect.short or effect.text
+    return effect._replace(short=short, outcomes=outcomes, writing=tuple(writing), scope=scope)
+
+
+def _predict(assessment: Assessment, side: Side) -> Outcome:
+    answered = side.writable
+    if not side.is_new_cluster:
+        answered &= side.readable | assessment.started_empty
+    if side.blocked_keys or len(answered) < len(assessment.replicas):
+        return "failing"
+    if side.is_impaired or side.depends_on_unread or side.readable != answered:
+        return "unknown"
+    return "served"
+
+
+def _current_failures(assessment: Assessment) -> MeasuredFailures | None:
+    failures = measured_failures(assessment.view, assessment.now)
+    # A stray failure is not a problem in a cluster without a fault.
+    if failures and (failures.is_frequent or not assessment.is_calm or assessment.has_faulty_links):
+        return failures
+    return None
+
+
+def _with_saved_writes(assessment: Assessment, outage: ClientEffect, scope: str) -> ClientEffect:
+    """Correct an outage of all writes if some succeed. A full disk can have room in the pages that it
+    uses, and a client of a masterless cluster can ask for a smaller quorum.
+    """
+    # No report says when a disk began to fail, so only a fresh success refutes an error.
+    has_disk_error = assessment.refusing and not _do_only_full_disks_stop_writes(assessment)
+    span_us = SPAN_US if has_disk_error else RECENT_US
+    if not has_saved_writes(assessment.view, assessment.now, span_us):
+        return outage
+    if assessment.refusing and not assessment.most_unreadable:
+        text = "Some writes succeed, but others can fail"
+        return ClientEffect("some-fail", text, shortest=_WRITES_CAN_FAIL)
+    if assessment.architecture != "masterless":
+        return outage
+    requests = "Writes" if outage.kind == "writes-fail" else "Requests"
+    text = f"{requests}{scope} with the default quorum fail"
+    return outage._replace(text=text, short=text, shortest=_SOME_WRITES_FAIL)
+
+
+def _total_outage(nodes: list[NodeId], scope: str) -> ClientEffect:
+    short = f"All requests{scope} fail"
+    shortest = f"Requests fail on {joined(nodes, 1)}" if scope else short
+    return ClientEffect(
+        "none-served", f"All reads and writes{scope} fail", short, shortest=shortest
+    )
+
+
+def _outage_of_some_nodes(
+    assessment: Assessment, blocked: list[NodeId], outcomes: Mapping[NodeId, Outcome], scope: str
+) -> ClientEffect:
+    names, others = joined(blocked, SHORT_NAMES_MAX), [n for n in outcomes if n not in blocked]
+    short = f"Requests fail through {names}"
+    if all(outcomes[name] == "served" for name in others):
+        text = f"{short}, but not through {joined(others, SHORT_NAMES_MAX)}"
+        # Masterless peers stop waiting before a person has read the first wording, so it stays.
+        if not scope and assessment.architecture != "masterless":
+            short = f"Only requests through {names} fail"
+    elif any(side.is_impaired and side.writable for side in assessment.sides):
+        text = f"{short}, and can time out elsewhere"
+    else:
+        text = f"{short}, and can fail elsewhere"
+    return ClientEffect("some-nodes-fail", text, short, tuple(blocked), shortest=_SOME_WRITES_FAIL)
+
+
+def _partial_outage(
+    assessment: Assessment, scope: str, *, do_writes_succeed: bool
+) -> ClientEffect | None:
+    """Describe the reads or the writes that the sides can't serve, if there are any."""
+    sides, total, unreadable = (
+        assessment.sides,
+        len(assessment.replicas),
+        assessment.most_unreadable,
+    )
+    reads = "all reads" if unreadable == total else f"{format_percent(unreadable / total)} of reads"
+    if assessment.is_split:
+        reads = "some reads"  # The share differs between the sides.
+    if not any(side.writable for side in sides):
+        short = f"All writes{scope} fail"
+        if _do_only_full_disks_stop_writes(assessment):
+            short = f"Writes{scope} that need space fail"
+        text = f"{short}, and so do {reads}" if unreadable else short
+        return ClientEffect("writes-fail", text, short, shortest="Writes fail" if scope else short)
+    if any(len(side.writable) < total for side in sides):
+        text = "Some reads and writes fail" if unreadable else _SOME_WRITES_FAIL
+        return ClientEffect("some-fail", text, shortest=_SOME_WRITES_FAIL)
+    if keys := max(side.blocked_keys for side in sides):
+        text = f"Requests for {counted(keys, 'key')} fail"
+        return ClientEffect("some-fail", text, shortest=_SOME_WRITES_FAIL)
+    if not unreadable:
+        return None
+    if not do_writes_succeed:
+        text = f"Writes can fail, and {reads}{scope} fail"
+        return ClientEffect("reads-fail", text, shortest=_WRITES_CAN_FAIL)
+    shortest = "Reads fail" if unreadable == total else "Only some reads fail"
+    text = _writes_succeed_but(assessment, f"{reads} fail", scope)
+    return ClientEffect("reads-fail", text, shortest="Some reads fail" if scope else shortest)
+
+
+def _do_only_full_disks_stop_writes(assessment: Assessment) -> bool:
+    """Return whether deletes still succeed, as do the writes that fit into a page in use."""
+    failed = assessment.nodes_with(*FAILED_DISK)
+    if not failed or assessment.most_unreadable:
+        return False
+    return all(assessment.view.nodes[name].disk_full for name in failed)
+
+
+def _effect_without_outage(
+    assessment: Assessment, failures: MeasuredFailures | None, scope: str
+) -> ClientEffect:
+    is_impaired = any(side.is_impaired for side in assessment.sides)
+    is_new = any(side.is_new_cluster for side in assessment.sides)
+    if (assessment.started_empty or is_new) and not is_impaired and not failures:
+        text = _writes_succeed_but(assessment, "reads can miss data", scope)
+        return ClientEffect("reads-incomplete", text, shortest="Reads can miss data")
+    unseen = sorted_nodes({name for node in assessment.live_nodes for name in node.unseen_members})
+    if unseen and not is_impaired and not assessment.is_split:
+        problem = f"reads fail for any key that only {joined(unseen, SHORT_NAMES_MAX)} might have"
+        text = _writes_succeed_but(assessment, problem, scope)
+        return ClientEffect("reads-fail", text, "Some reads fail", shortest="Some reads fail")
+    if failures and failures.paused and not is_impaired:
+        names = joined(failures.paused, SHORT_NAMES_MAX)
+        return ClientEffect(
+            "some-fail", f"Requests that are sent to {names} fail", f"Requests to {names} fail"
+        )
+    # Only a workload shows that failures continue, because the nodes' counts cover a longer time.
+    if failures and (is_impaired or failures.span_us == SPAN_US):
+        short = _failures_of_split(assessment)
+        return ClientEffect(
+            "some-fail", "Some reads or writes fail", short, shortest=_WRITES_CAN_FAIL
+        )
+    if failures:
+        text = f"Some reads or writes failed in the last {failures.span_us // SECOND} s"
+        return ClientEffect("some-failed", text, "Some requests failed", shortest="Requests failed")
+    if is_impaired:
+        return ClientEffect("can-time-out", "Requests can time out")
+    if any(side.depends_on_unread for side in assessment.sides):
+        text = f"Whether requests work depends on {joined(assessment.nodes_with('unread'))}"
+        return ClientEffect("unverified", f"{text} (not read)", "The effect on clients is unknown")
+    if assessment.is_split and not scope:
+        return ClientEffect("served", _sides_accept_writes(assessment))
+    others = singular_or_plural(assessment.membership.observers, "node serves", "nodes serve")
+    shortest = f"The other {others} clients" if scope else ""
+    return ClientEffect("served", f"Clients can read and write{scope}", shortest=shortest)
+
+
+def _failures_of_split(assessment: Assessment) -> str:
+    """Say which requests fail although both sides accept writes, if only a split can explain that."""
+    view, now = assessment.view, assessment.now
+    if len(assessment.sides) != 2 or assessment.architecture != "masterless":
+        return ""
+    if any(assessment.side_of(name) is None for name in assessment.down):
+        return ""
+    can_writes_fail = any(
+        side.is_impaired or any(has_failing_writes(view, now, name) for name in side.nodes)
+        for side in assessment.sides
+    )
+    return f"{'Requests' if can_writes_fail else 'Reads'} that need both sides fail"
+
+
+def _writes_succeed_but(assessment: Assessment, problem: str, scope: str) -> str:
+    if assessment.is_split and not scope:
+        return f"{_sides_accept_writes(assessment)}; {problem}"
+    return f"Writes{scope} succeed, but {problem}"
+
+
+def _sides_accept_writes(assessment: Assessment) -> str:
+    return f"{'Both' if len(assessment.sides) == 2 else 'All'} sides accept writes"

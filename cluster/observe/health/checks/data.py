@@ -1,0 +1,370 @@
+"""Checks whether data is lost, and whether clients can read and write every key."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import chain
+from typing import Final
+
+from cluster.analysis.percentages import format_percent
+from cluster.observe.health.checks.clients import client_effect
+from cluster.observe.health.statements import info_finding, sorted_nodes
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.data.client_writes import write_findings
+from cluster.observe.state.data.losses import (
+    has_forgotten,
+    permanent_losses,
+    write_audit_ran_before_recovery,
+)
+from cluster.observe.state.observed import ring_availability, ring_title
+from cluster.observe.state.system import traits_of
+from cluster.observe.view.format import counted, duration, joined, singular_or_plural, with_verb
+from cluster.observe.view.key_operation import truncate_label
+from cluster.observe.wording.commands import accept_loss_command
+from cluster.values.key_names import escape_key
+from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+from cluster.values.snapshot import RingTable
+
+COPYING_US: Final = 5_000_000
+"""Microseconds that a node has after its start or a ring change to receive its partitions before an
+alarm is raised.
+"""
+
+
+def check_write_audit(assessment: Assessment) -> Iterator[Finding]:
+    """Report the acknowledged writes that the workload couldn't read back."""
+    view = assessment.view
+    if view.load is None or view.load.unreadable <= 0:
+        return
+    if assessment.lost_writes:
+        writes = f"{assessment.lost_writes:,} of {view.load.audited:,} sampled writes"
+        state = "are lost"
+        if assessment.unreachable:  # An absent node might still have them.
+            state = "cannot be read"
+        yield Finding(
+            "data-lost",
+            f"{assessment.lost_writes:,} acknowledged writes {state}",
+            subcode="audit-failed",
+            summary=f"{writes} {state}, although they were acknowledged",
+            short=f"{writes} {state}",
+        )
+    if assessment.unconfirmed_writes:
+        share = f"{assessment.unconfirmed_writes:,} of {view.load.audited:,}"
+        age = duration(assessment.now - view.audited_at)
+        yield info_finding(
+            "audit-early",
+            f"{share} sampled writes were unreadable {age} ago",
+            f"{share} writes were unreadable {age} ago",
+            detail="before the recovery finished" if write_audit_ran_before_recovery(view) else "",
+        )
+
+
+def check_own_writes(assessment: Assessment) -> Iterator[Finding]:
+    """Report the user's acknowledged writes that no disk has any more."""
+    lost = assessment.lost_own_writes
+    if not lost:
+        return
+    keys = list(dict.fromkeys(truncate_label(escape_key(write.key)) for write in lost))
+    target = keys[0] if len(keys) == 1 else counted(len(keys), "key")
+    impact = f"Your write to {target} is lost"
+    if len(lost) > 1:
+        impact = f"{len(lost)} of your writes to {target} are lost"
+    cause = f"no disk has {singular_or_plural(lost, 'it', 'them')} any more"
+    yield Finding(
+        "data-lost",
+        impact,
+        cause,
+        subcode="own-writes",
+        summary=f"{impact}: {cause}",
+        short=impact,
+        next_step=f"write {', '.join(keys)} again",
+    )
+
+
+def check_new_disks(assessment: Assessment) -> Iterator[Finding]:
+    names = assessment.wiped
+    if not names:
+        return
+    impact = "Keys might be lost"
+    yield Finding(
+        "data-lost",
+        impact,
+        lost_data_text(names, len(names)),
+        names,
+        subcode="new-disks",
+        summary=f"{impact}: {lost_data_text(names)}",
+        short=f"{impact}: {joined(names)} lost {singular_or_plural(names, 'its', 'their')} data",
+    )
+
+
+def check_new_cluster(assessment: Assessment) -> Iterator[Finding]:
+    """Report the nodes that lost their disks and formed a cluster without the other members."""
+    if assessment.is_external or assessment.membership.all_agree:
+        return
+    live = assessment.live_nodes
+    emptied: set[NodeId] = set()
+    survivors: set[NodeId] = set()
+    for node in live:
+        if len(node.beliefs) >= len(assessment.view.nodes) - 1:
+            continue  # The node knows every member.
+        for peer in live:
+            if has_forgotten(node, peer):
+                emptied.add(node.name)
+                survivors.add(peer.name)
+    names, others = sorted_nodes(emptied), sorted_nodes(survivors)
+    if len(names) < 2:
+        return
+    impact = f"Earlier writes are missing on {joined(names)}"
+    cause = f"they restarted empty and formed a cluster without {joined(others)}"
+    step = f"keep the data of {joined(others)}"
+    if assessment.architecture in ("masterless", "primary"):
+        body = f'{{"command": "join", "address": "{assessment.view.nodes[others[0]].gossip}"}}'
+        step += f". To merge the clusters, send `{body}` to POST /command on {names[0]}"
+    yield Finding(
+        "data-lost",
+        impact,
+        cause,
+        names,
+        subcode="new-cluster",
+        summary=f"{impact}: {cause}",
+        next_step=step,
+    )
+
+
+def check_emptied_nodes(assessment: Assessment) -> Iterator[Finding]:
+    """Report the nodes that were seen to lose their data, and that behave as a new cluster."""
+    if assessment.has_lost_every_disk:
+        impact, cause = "All earlier writes are lost", "the cluster restarted without its data"
+        yield Finding(
+            "data-lost",
+            impact,
+            cause,
+            subcode="all-disks",
+            summary=f"{impact}: {cause}",
+            next_step="find the original data or a backup, and then stop all nodes and restart them with it, which discards newer writes",
+        )
+        return
+    for side in assessment.sides:
+        if side.is_emptied and side.service == "writes":
+            impact = f"Earlier writes are missing on {joined(side.nodes)}"
+            cause = "reads use disks that started empty"
+            yield Finding(
+                "data-lost",
+                impact,
+                cause,
+                side.nodes,
+                subcode="empty-side",
+                summary=f"{impact}: {cause}",
+                next_step="back up the data directories that weren't replaced",
+            )
+
+
+def lost_data_text(names: tuple[NodeId, ...], max_names: int = 5) -> str:
+    """Describe nodes that lost their data at the same time, without a final period."""
+    if len(names) == 1:
+        return f"{names[0]} restarted with an empty data directory"
+    return f"{joined(names, max_names)} restarted together with empty data directories"
+
+
+def check_client_writes(assessment: Assessment) -> list[Finding]:
+    return write_findings(assessment.view)
+
+
+def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
+    if not assessment.lost_partitions:
+        return
+    reports = permanent_losses(assessment.view, assessment.live_nodes)
+    names = sorted_nodes(chain.from_iterable(report.holders for report in reports))
+    impact = f"Earlier writes to {counted(len(assessment.lost_partitions), 'partition')} are lost"
+    old_disks = f"the old {singular_or_plural(names, 'disk', 'disks')} of {joined(names)}"
+    cause = f"only {old_disks} had them"
+    # A running peer would reject an old disk as outdated.
+    recovery = f"stop all nodes and restart them with {old_disks}"
+    yield Finding(
+        "data-lost",
+        impact,
+        cause,
+        names,
+        subcode="replicas-lost",
+        summary=f"{impact}: {cause}",
+        next_step=(
+            f"{recovery}, which discards the writes on the replacement, "
+            f"or run {accept_loss_command(assessment)}"
+        ),
+        short_step=recovery,
+    )
+
+
+def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
+    """Report the partitions whose earlier data is only on nodes outside the ring. A partition that
+    another side of a split still holds is reported with the split.
+    """
+    partitions: set[int] = set()
+    names: list[NodeId] = []
+    for name in sorted_nodes(assessment.stranded):
+        if unreachable := assessment.stranded[name] & assessment.unreachable:
+            partitions |= unreachable
+            names.append(name)
+    if not partitions:
+        return
+    impact = f"Earlier writes to {counted(len(partitions), 'partition')} may be missing"
+    # A node that owned a partition only briefly counts too, so the other copies can be complete.
+    cause = f"they might be only on {joined(names)}"
+    yield Finding(
+        "too-few-owners",
+        impact,
+        cause,
+        tuple(names),
+        subcode="owners-removed",
+        short=client_effect(assessment).short,
+        summary=f"{impact}: {cause}",
+        next_step=f"start or reconnect {joined(names)} with the original data, or run {accept_loss_command(assessment)} to give up those writes",
+        short_step=f"start or reconnect {joined(names)} with the original data",
+    )
+
+
+def check_keepers(assessment: Assessment) -> Iterator[Finding]:
+    """Report the absent members that might have the only copies of keys."""
+    names = assessment.keepers
+    if not names:
+        return
+    impact, wait = "Earlier writes may be missing", ""
+    if waiting := [node.name for node in assessment.live_nodes if node.rejoin_wait]:
+        wait = f", so {with_verb(waiting, 'waits', 'wait')} to join"
+    yield Finding(
+        "too-few-owners",
+        impact,
+        f"they might be only on {joined(names, len(names))}{wait}",
+        names,
+        subcode="holders-stopped",
+        summary=f"{impact}: they might be only on {joined(names)}{wait}",
+        short=f"Keys might be only on {joined(names)}",
+        must_start=names,
+    )
+
+
+def check_availability(assessment: Assessment) -> list[Finding]:
+    """Report the keys that no side can serve, because too few nodes respond."""
+    return [*_check_ring(assessment), *_check_named_rings(assessment)]
+
+
+def _check_ring(assessment: Assessment) -> list[Finding]:
+    nodes, ring = assessment.view.nodes, assessment.ring
+    if all(nodes[name].ringless for name in assessment.membership.observers):
+        return []  # A cluster without a ring needs no owners.
+    if ring is None:
+        return [Finding("too-few-owners", "No node reports a ring", subcode="owners-unknown")]
+    quorum = max(assessment.read_quorum, assessment.write_quorum)
+    if assessment.is_external and not traits_of(nodes).checks_quorum:
+        return _too_few_replicas(assessment, ring, max(quorum, 1))
+    if not quorum:
+        return []
+    if ring.led or assessment.architecture != "masterless":
+        return _too_few_replicas(assessment, ring, quorum)
+    return _too_few_nodes(assessment) or _unreadable_partitions(assessment, ring)
+
+
+def _too_few_replicas(assessment: Assessment, ring: RingTable, quorum: int) -> list[Finding]:
+    """Check a cluster in which no fallback node replaces an owner."""
+    count = sum(assessment.replica_counts[:quorum])
+    if assessment.architecture == "primary" and assessment.masters:
+        count = len(assessment.unreadable)  # A worker is useless on a side without the master.
+    count -= len(assessment.started_empty & assessment.unreachable)
+    if not count:
+        return []
+    has_one_replica = assessment.architecture in ("single", "primary")
+    if count == ring.partitions and has_one_replica:
+        impact = "No key has a reachable replica"
+    elif count == ring.partitions:
+        impact = "No key has enough replicas for a quorum"
+    elif has_one_replica:
+        impact = f"{_share_of_keys(count, ring)} have no reachable replica"
+    else:
+        impact = f"{_share_of_keys(count, ring)} have too few replicas for a quorum"
+    effect = client_effect(assessment)
+    return [
+        Finding("too-few-owners", impact + effect.scope, subcode="below-quorum", short=effect.short)
+    ]
+
+
+def _too_few_nodes(assessment: Assessment) -> list[Finding]:
+    """Check that one side has enough nodes for a sloppy quorum. A drained node doesn't count."""
+    reads, writes = assessment.read_quorum, assessment.write_quorum
+    drained = assessment.nodes_with("drained")
+    reachable = max((len({*side.nodes} - {*drained}) for side in assessment.sides), default=0)
+    if reachable >= max(reads, writes):
+        return []
+    subcode = "keys-refused"
+    if reachable >= min(reads, writes):
+        subcode = "reads-refused" if reachable < reads else "writes-refused"
+    cause = (
+        f"the quorum is {max(reads, writes)} nodes, and {counted(reachable, 'is', 'are')} reachable"
+    )
+    if drained:
+        cause += " and not drained"
+    effect = client_effect(assessment)
+    impact = effect.text or "There is no quorum"
+    return [Finding("too-few-owners", impact, cause, subcode=subcode, short=effect.short)]
+
+
+def _unreadable_partitions(assessment: Assessment, ring: RingTable) -> list[Finding]:
+    if any(side.is_new_cluster for side in assessment.sides):
+        return []  # `check_emptied_nodes` reports that these reads miss the earlier writes.
+    unreadable = assessment.unreadable - (assessment.started_empty & assessment.unreachable)
+    transferring, overdue = _transferring_and_overdue_partitions(assessment)
+    lasting = assessment.unreachable | overdue
+    if assessment.is_split:
+        lasting |= unreadable - transferring
+    unreadable &= lasting
+    if not unreadable:
+        return []
+    owners = {ring.members[index] for each in unreadable for index in ring.owners[each]}
+    awaited = [name for name in assessment.down if name in owners]
+    waiting = f"their transfers wait for {joined(awaited)} to return" if awaited else ""
+    if unreadable <= assessment.unreachable:
+        subcode, cause = "owners-down", "no replica is available"
+        if waiting and unreadable <= transferring:
+            cause = waiting
+    elif assessment.is_split:
+        subcode, cause = "owners-down", "no side has a read quorum for them"
+    elif assessment.refusing:
+        subcode, cause = "owners-cannot-copy", ""  # The alarm about the disks reports the cause.
+    else:
+        subcode, cause = "owners-copying", waiting or "too many replicas are being transferred"
+    effect = client_effect(assessment)
+    impact = effect.text or "Some keys have no read quorum"
+    short = effect.short or impact
+    summary = ": ".join(filter(None, (impact, cause)))
+    return [Finding("too-few-owners", impact, cause, subcode=subcode, short=short, summary=summary)]
+
+
+def _transferring_and_overdue_partitions(assessment: Assessment) -> tuple[set[int], set[int]]:
+    """Return the partitions that a node is receiving, and those of them that are taking too long."""
+    transferring: set[int] = set()
+    overdue: set[int] = set()
+    for node in assessment.live_nodes:
+        transferring.update(node.filling_partitions)
+        began = max(node.started_at, node.ring_changed_at)
+        if began < assessment.now - COPYING_US or node.name in assessment.refusing:
+            overdue.update(node.filling_partitions)
+    return transferring, overdue
+
+
+def _share_of_keys(partitions: int, ring: RingTable) -> str:
+    return f"About {format_percent(partitions / ring.partitions)} of keys"
+
+
+def _check_named_rings(assessment: Assessment) -> Iterator[Finding]:
+    """Report the worst named ring of an external system if one of its ranges has no quorum."""
+    view, now = assessment.view, assessment.now
+    if not view.observed.rings or traits_of(view.nodes).checks_quorum:
+        return
+    states = [(ring, ring_availability(view, now, ring.layout)) for ring in view.observed.rings]
+    ring, state = max(states, key=lambda pair: pair[1].critical.fraction)
+    if not state.critical.ranges:
+        return
+    missing = "quorum" if ring.layout.quorum else f"live {ring.layout.terms.replica}"
+    impact = f"{format_percent(state.critical.fraction)} of {ring_title(ring)} has no {missing}"
+    nodes = sorted_nodes(state.down)
+    yield Finding("too-few-owners", impact, nodes=nodes, subcode="below-quorum", rings=ring.names)

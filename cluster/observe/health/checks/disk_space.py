@@ -1,0 +1,35 @@
+"""Reports the masterless nodes whose disks still accept writes, but will soon be full."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.data.coverage import refuses_writes
+from cluster.observe.view.format import format_bytes, joined
+from cluster.protocol.node_problems import is_disk_low
+from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+
+
+def check_disk_space(assessment: Assessment) -> Iterator[Finding]:
+    free_bytes: dict[NodeId, int] = {}
+    for node in assessment.live_nodes:
+        usage = node.disk_usage
+        if usage and is_disk_low(usage) and not refuses_writes(node, assessment.now):
+            free_bytes[node.name] = usage.available_bytes
+    if not free_bytes:
+        return
+    names, least = joined(list(free_bytes)), format_bytes(min(free_bytes.values()))
+    impact = f"Disk space is low on {names}"
+    cause = f"{least} is left" if len(free_bytes) == 1 else f"the fullest disk has {least} left"
+    yield Finding(
+        "disk-low",
+        impact,
+        cause,
+        tuple(free_bytes),
+        alarm=False,
+        next_step=f"enlarge the disk of {names}, or delete keys",
+        summary=f"{impact}: {cause}",
+        short=impact,
+    )

@@ -1,0 +1,267 @@
+"""Reports the failures of nodes and the progress of their recovery.
+
+Only reported facts are stated: "no acknowledged write lost" requires an audit, and "killed" requires a report
+from the fault injector. Without that report, a node is only silent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.log import open_network_incident
+from cluster.analysis.incidents.model import Incident
+from cluster.observe.health.absences import absences_text, down_or_unreachable
+from cluster.observe.health.incidents import has_failed_again, incident_findings
+from cluster.observe.health.statements import drop_none, info_finding, pending_hints_finding
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.incident_accounts import incident_accounts, unresolved_incidents
+from cluster.observe.state.nodes.agreement import RECENT_REPORT_US, MemberViews
+from cluster.observe.state.nodes.diagnoses import ABSENT
+from cluster.observe.state.nodes.liveness import has_returned, liveness
+from cluster.observe.state.nodes.node_states import node_states
+from cluster.observe.state.system import (
+    LINKS_MISSING,
+    down_since_first_poll,
+    is_inspected,
+    nodes_reported_by_adapter,
+)
+from cluster.observe.view.format import counted, duration
+from cluster.observe.wording.incident_summary import incident_state_label
+from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+
+RECOVERED_US: Final = 10_000_000
+"""Microseconds for which the verdict mentions a finished incident, unless something newer happens.
+"""
+LATE_GOSSIP_US: Final = 500_000
+"""Microseconds after the end of an incident in which a membership change still belongs to it. An
+incident can end before the slowest peer's report arrives.
+"""
+
+
+def check_failures(assessment: Assessment) -> list[Finding]:
+    """Describe the open incidents or, if there is none, the one that has just ended."""
+    if _is_explained_by_adapter(assessment):
+        count = counted(len(assessment.membership.observers), "node is", "nodes are")
+        return [info_finding("nodes-answering", f"{count} reachable")]
+    incidents = _incidents_to_report(assessment)
+    if not incidents:
+        network = open_network_incident(incident_accounts(assessment.view, assessment.now))
+        has_cuts = assessment.is_split or bool(assessment.view.casebook.lives.cuts)
+        if network is None or not network.stage("back").began or has_cuts:
+            return []  # `check_links` reports the fault itself.
+        return [info_finding("node-returning", "The network is healed", subcode="merging")]
+    silent: list[NodeId] = []
+    current: list[Incident] = []
+    for incident in incidents:
+        if _is_absent_after_fault(assessment, incident):
+            silent.append(incident.subject)
+        elif names := _nodes_silent_again(assessment, incident):
+            silent += names
+        else:
+            current.append(incident)
+    findings = _describe_incidents(assessment, current) if current else []
+    silent = [name for name in silent if all(each.subjects != (name,) for each in current)]
+    if silent:
+        states = dict.fromkeys(silent, "not responding")
+        text = absences_text(assessment.view, assessment.now, states)
+        findings.insert(0, info_finding("node-failed", text, subcode="silent", nodes=silent))
+    return findings
+
+
+def _is_absent_after_fault(assessment: Assessment, incident: Incident) -> bool:
+    """Return whether the fault of a node has ended, but the node is stopped or hasn't shown itself."""
+    view, now = assessment.view, assessment.now
+    if incident.sides or incident.ended or assessment.is_external:
+        return False
+    if not incident.stage("back").began or has_failed_again(view, incident, assessment.down):
+        return False
+    is_stopped = liveness(view, incident.subject, now) == "stopped"
+    return is_stopped or not has_returned(view, incident, now)
+
+
+def _nodes_silent_again(assessment: Assessment, incident: Incident) -> list[NodeId]:
+    """Return the inspected nodes that have returned from an incident, but that their peers or the
+    observer no longer hear. A new incident begins only once such a node is declared dead.
+    """
+    view, membership = assessment.view, assessment.membership
+    returned_at = incident.stage("back").ended
+    if incident.ended or not returned_at or not is_inspected(view):
+        return []
+    if has_failed_again(view, incident, assessment.down):
+        return []
+    names: list[NodeId] = []
+    for name in filter(membership.subjects.__contains__, incident.subjects):
+        opinions, reported_at = membership.subjects[name], view.nodes[name].reported_at
+        if name in membership.suspicions:  # It still reports, so a single accuser proves nothing.
+            is_silent = 2 * len(membership.suspicions[name]) > opinions.observers
+        elif name in membership.observers:
+            is_silent = opinions.accusers > 0 and reported_at < assessment.now - RECENT_REPORT_US
+        else:
+            has_stopped_reporting = reported_at > returned_at and not view.nodes[name].departed
+            is_silent = opinions.accusers > 0 or has_stopped_reporting
+        if is_silent:
+            names.append(name)
+    return names
+
+
+def _describe_incidents(assessment: Assessment, incidents: Sequence[Incident]) -> list[Finding]:
+    if len(incidents) > 1:
+        hints = pending_hints_finding(
+            sum(assessment.hints.values()), is_sample=assessment.view.sample is not None
+        )
+        return drop_none(_several_failures_finding(assessment, incidents), hints)
+    return incident_findings(
+        assessment.view, assessment.now, assessment.membership, incidents[0], assessment.down
+    )
+
+
+def _is_explained_by_adapter(assessment: Assessment) -> bool:
+    """Return whether the only absent nodes lack a link or have never responded. The adapter reports
+    such nodes, and they haven't failed while they were observed.
+    """
+    view = assessment.view
+    unlinked = nodes_reported_by_adapter(view, LINKS_MISSING)
+    explained = unlinked.intersection(assessment.membership.observers)
+    for name in nodes_reported_by_adapter(view, "member-away"):
+        if name in view.nodes and not view.nodes[name].reported_at:
+            explained.add(name)
+    if assessment.is_split or not (unlinked or explained):
+        return False
+    return all(incident.subject in explained for incident in assessment.open_incidents)
+
+
+def _incidents_to_report(assessment: Assessment) -> Sequence[Incident]:
+    if assessment.is_split:
+        return []  # Each side has its own opinion, so only the members' states are reported.
+    accounts = incident_accounts(assessment.view, assessment.now)
+    if ongoing := [each for each in accounts if not each.record.ended and each.subjects]:
+        # A node's own failure comes before a split that is healed.
+        return [incident for incident in ongoing if not incident.sides] or ongoing[-1:]
+    last = max(reversed(accounts), key=lambda each: each.record.ended, default=None)
+    if last is None or not last.subjects or not _has_just_recovered(assessment, last.record):
+        return []
+    if last.subject not in assessment.view.nodes:
+        return []  # An operator has forgotten the node.
+    if unresolved := unresolved_incidents(assessment.view, assessment.now):
+        return [last] if last in unresolved else []  # The cluster hasn't recovered.
+    return [_choose_incident_to_report(accounts, last)]
+
+
+def _has_just_recovered(assessment: Assessment, incident: Incident) -> bool:
+    """Return whether an incident ended recently, nothing has changed since, and requests succeed."""
+    if (
+        not 0 <= assessment.now - incident.ended < RECOVERED_US
+        or not assessment.membership.all_agree
+    ):
+        return False
+    if incident.missing_partitions:
+        return False
+    if not assessment.is_external and not assessment.is_fully_served:
+        return False
+    settled_at = incident.ended + LATE_GOSSIP_US
+    for node in assessment.live_nodes:
+        if node.filling or any(belief.since > settled_at for belief in node.beliefs.values()):
+            return False
+    return True
+
+
+def _choose_incident_to_report(incidents: Sequence[Incident], last: Incident) -> Incident:
+    """Choose which of several overlapping incidents to report. The choice is the injected fault
+    whose node returned last or, if there is none, the incident with the most hints.
+
+    Incidents overlap because an isolated node marks its peers as dead, which opens incidents that
+    end together with that node's own incident.
+    """
+    at_once = [
+        i
+        for i in incidents
+        if i.subjects and i.returned and i.began <= last.ended and i.ended >= last.began
+    ]
+    return max(
+        [last, *at_once],
+        key=lambda i: (
+            i.stage("back").began if i.fault else 0,
+            i.began if i.fault else 0,
+            i.stage("returned").count + i.stage("hints").count,
+        ),
+    )
+
+
+def _several_failures_finding(assessment: Assessment, incidents: Sequence[Incident]) -> Finding:
+    view = assessment.view
+    states: dict[NodeId, str] = {}
+    away: list[Incident] = []
+    sentences: list[str] = []
+    for incident in incidents:
+        state = incident_state_label(incident, node_states(view, assessment.now))
+        if has_failed_again(view, incident, assessment.down):
+            state = f"{down_or_unreachable(view, assessment.now, incident.subjects)} again"
+            away.append(incident)
+        elif _is_back(assessment.membership, incident):
+            sentences.append(_rejoin_text(assessment.now, incident))
+        else:
+            away.append(incident)
+        states[incident.subject] = state
+
+    subcode = "all-back"
+    if away:
+        subcode = "away"
+        sentences.insert(0, _downtimes_text(assessment, away))
+    text = "; ".join(sentences)
+    impact = _down_count_text(assessment, away) if len(away) > 1 else text
+    away_first = (incident.subject for incident in (*away, *incidents))
+    short = absences_text(view, assessment.now, {name: states[name] for name in away_first})
+    subjects = [incident.subject for incident in incidents]
+    return replace(
+        info_finding("several-failed", impact, short, subcode=subcode, nodes=subjects), summary=text
+    )
+
+
+def _is_back(membership: MemberViews, incident: Incident) -> bool:
+    """Return whether a node has rejoined, or is running again while its peers haven't noticed."""
+    if incident.stage("back").ended:
+        return True
+    accusers = membership.suspicions.get(incident.subject)
+    if accusers is None:  # The suspicions of a node's previous process aren't listed.
+        return bool(incident.stage("back").began) and incident.subject in membership.observers
+    return not accusers or bool(incident.stage("dead").began)
+
+
+def _downtimes_text(assessment: Assessment, incidents: list[Incident]) -> str:
+    """Describe how long each node has been down, as far as that is known."""
+    items: list[str] = []
+    for incident in incidents:
+        if has_failed_again(assessment.view, incident, assessment.down):
+            verb, period = "is", " again"
+        elif down_since_first_poll(assessment.view, incident):
+            verb, period = "is", ""
+        else:
+            verb, period = "has been", f" for {duration(assessment.now - incident.began)}"
+        if len(incidents) == 1:
+            state = down_or_unreachable(assessment.view, assessment.now, incident.subjects)
+            return f"{incident.subject} {verb} {state}{period}"
+        items.append(f"{incident.subject}{period}")
+    return f"{_down_count_text(assessment, incidents)}: {', '.join(items)}"
+
+
+def _down_count_text(assessment: Assessment, incidents: list[Incident]) -> str:
+    responding = assessment.membership.observers
+    if assessment.is_external and all(incident.subject in responding for incident in incidents):
+        return f"{len(incidents)} nodes are running, but cut off from peers"
+    state = down_or_unreachable(assessment.view, assessment.now, (i.subject for i in incidents))
+    if assessment.nodes_with(*ABSENT):
+        state = "stopped or cut off"
+    return f"{len(incidents)} nodes are {state}"
+
+
+def _rejoin_text(now: int, incident: Incident) -> str:
+    rejoined_at = incident.stage("back").ended
+    if not rejoined_at:
+        return f"{incident.subject} is rejoining"
+    if now - rejoined_at < 1_000:
+        return f"{incident.subject} has just rejoined"
+    return f"{incident.subject} rejoined {duration(now - rejoined_at)} ago"

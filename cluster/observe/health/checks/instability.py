@@ -1,0 +1,178 @@
+"""Checks for failures that repeat, although each of them ends quickly.
+
+A single poll between two such failures finds nothing. Only the changes that were observed count,
+because a server's counter doesn't show when it rose.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from cluster.config import SECOND
+from cluster.observe.health.checks.slow_nodes import STALL_CAUSES
+from cluster.observe.health.statements import info_finding, sorted_nodes
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.data.coverage import has_left
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.state.nodes.forgotten import find_forget_conflict
+from cluster.observe.state.nodes.stability import (
+    Instability,
+    Kind,
+    instabilities,
+    last_missed_probe_at,
+    recent_periods,
+)
+from cluster.observe.state.system import is_locally_managed
+from cluster.observe.view.format import duration, joined, with_verb
+from cluster.observe.view.leader_history import RECENT_MINUTES, RECENT_US
+from cluster.observe.view.model import ClusterView
+from cluster.observe.wording.commands import gossip_ports_text, ping_command
+from cluster.values.link_evidence import GAP_US
+from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+from cluster.values.snapshot import RepeatedRestarts
+
+ELECTIONS_MIN: Final = 4
+"""A rolling restart of three replicas causes fewer changes of leader than this."""
+FAILURES_MIN: Final = 3
+_PERIOD: Final = f"in the last {RECENT_MINUTES} minutes"
+
+
+def check_repeated_elections(assessment: Assessment) -> Iterator[Finding]:
+    """Report the quorum, range or queue whose leader has changed most often."""
+    counts = Counter[str]()
+    for subject, history in assessment.view.observed.leaders.items():
+        counts[subject] = sum(assessment.now - at < RECENT_US for at in history.changed_at)
+    for subject, count in counts.most_common(1):
+        if count >= ELECTIONS_MIN:
+            text = f"The leader of {subject} has changed {count} times {_PERIOD}"
+            short = f"The leader changed {count} times in {RECENT_MINUTES} min"
+            yield info_finding("unstable", text, short, subcode="elections")
+
+
+def check_repeated_failures(assessment: Assessment) -> Iterator[Finding]:
+    """Report the running nodes that keep failing, unless masterless runs them and injects faults."""
+    if not assessment.is_external or is_locally_managed(assessment.view):
+        return
+    counts = Counter(
+        incident.subject
+        for incident in incident_accounts(assessment.view, assessment.now)
+        if incident.confirmed and assessment.now - incident.began < RECENT_US
+    )
+    names = sorted(name for name in assessment.membership.observers if counts[name] >= FAILURES_MIN)
+    if names:
+        times = f"{min(counts[name] for name in names)} times"
+        if len(names) > 1:
+            times = f"at least {times}"
+        text = f"{with_verb(names, 'has', 'have')} failed {times} {_PERIOD}"
+        yield info_finding("unstable", text, subcode="failures", nodes=names)
+
+
+def check_repeated_restarts(assessment: Assessment) -> Iterator[Finding]:
+    """Report each masterless node that keeps restarting. The peer that has counted the most restarts
+    decides, because the other peers may have been down or cut off.
+    """
+    longest: dict[NodeId, RepeatedRestarts] = {}
+    for node in assessment.live_nodes:
+        for series in node.repeated_restarts:
+            if series.name not in longest or series.restarts > longest[series.name].restarts:
+                longest[series.name] = series
+    for name in sorted_nodes(longest.keys() & assessment.view.nodes.keys()):
+        if has_left(assessment.view.nodes[name], assessment.membership):
+            continue
+        series = longest[name]
+        text = f"{name} has restarted {series.restarts:,} times in {duration(series.span_us)}"
+        yield info_finding("unstable", text, subcode="restarts", nodes=[name])
+
+
+def instability_text(kind: Kind, nodes: Sequence[NodeId], *, is_over: bool = False) -> str:
+    verb = "was" if is_over else "is"
+    match kind:
+        case "network":
+            return f"The network {verb} unreliable"
+        case "link":
+            return f"The link between {joined(nodes)} {verb} unstable"
+        case "node":
+            return f"{joined(nodes)} {verb} unstable"
+        case "group":
+            return f"{joined(nodes)} {'were' if is_over else 'are'} unstable"
+        case "crashes" | "pauses":
+            subject = f"{joined(nodes)} kept" if is_over else with_verb(nodes, "keeps", "keep")
+            return f"{subject} {'restarting' if kind == 'crashes' else 'pausing'}"
+
+
+def _combined(periods: Sequence[Instability]) -> Iterator[Instability]:
+    """Combine the nodes that restart, and those that pause, so that each kind has one finding."""
+    latest_first = sorted(periods, key=lambda each: -each.last_at)
+    for kind in dict.fromkeys(each.kind for each in latest_first):
+        alike = [each for each in latest_first if each.kind == kind]
+        if kind in ("crashes", "pauses"):
+            yield alike[0]._replace(nodes=sorted_nodes({each.nodes[0] for each in alike}))
+        else:
+            yield from alike
+
+
+def _next_step(view: ClusterView, kind: Kind, nodes: Sequence[NodeId]) -> str:
+    """Return the checks for a period. A node that can send but not receive is unstable too, and no
+    ping finds the firewall rule that causes this. The ping lasts as long as the longest calm.
+    """
+    names = joined(nodes)
+    if kind == "crashes":
+        return f"unless you restarted {names} yourself, read the logs of the node and of its supervisor"
+    if kind == "pauses":
+        return f"check the host of {names} for {STALL_CAUSES}"
+    suspects = nodes or list(view.nodes)
+    ping = ping_command(view, suspects[-1], GAP_US // SECOND)
+    if kind == "network":
+        return f"test the network between the hosts for packet loss and delay, as with {ping}"
+    firewall = (
+        f"check that no firewall blocks UDP or TCP to {gossip_ports_text(view, nodes)} of {names}"
+    )
+    if kind == "link":
+        return f"{firewall}. Run {ping} on the host of {nodes[0]} to find packet loss"
+    cause = "the load of its host" if kind == "node" else "the network equipment that they share"
+    return f"{firewall}. Run {ping} on another host to find packet loss, and check {cause}"
+
+
+def check_stability(assessment: Assessment) -> Iterator[Finding]:
+    """Report an unstable node, link or network, unless an injected fault is the known cause."""
+    if assessment.has_faulty_links:
+        return
+    is_any_rejected = find_forget_conflict(assessment.view, assessment.now) is not None
+    for period in _combined(instabilities(assessment.view, assessment.now)):
+        kind, nodes = period.kind, period.nodes
+        if kind == "pauses" and not set(nodes).difference(assessment.nodes_with("refused")):
+            continue  # The process has exited since.
+        if is_any_rejected and kind not in ("crashes", "pauses"):
+            continue  # Probes time out because a node ignores those of a peer that it has forgotten.
+        impact = instability_text(kind, nodes)
+        if kind in ("crashes", "pauses"):
+            cause = f"the last time was {duration(max(0, assessment.now - period.last_at))} ago"
+        else:
+            age = duration(max(0, assessment.now - last_missed_probe_at(assessment.view, period)))
+            cause = f"probes keep timing out, most recently {age} ago"
+        yield Finding(
+            "contact-unstable",
+            impact,
+            cause,
+            nodes,
+            alarm=False,
+            next_step=_next_step(assessment.view, kind, nodes),
+            subcode=kind,
+            summary=f"{impact}: {cause}",
+        )
+
+
+def check_earlier_instability(assessment: Assessment) -> Iterator[Finding]:
+    """Mention the latest period of each subject, if that period is over. The latest comes first."""
+    now = assessment.now
+    latest = {each.nodes: each for each in recent_periods(assessment.view, now)}
+    for period in sorted(latest.values(), key=lambda each: -each.last_at):
+        if period.held_until <= now:
+            subject = instability_text(period.kind, period.nodes, is_over=True)
+            length, age = duration(period.last_at - period.began), duration(now - period.last_at)
+            text = f"{subject} for at least {length}, until {age} ago"
+            short = f"{subject} until {age} ago"
+            yield info_finding("unstable", text, short, subcode="earlier", nodes=period.nodes)

@@ -1,0 +1,200 @@
+"""Health checks for network paths that carry only a part of the traffic between two nodes.
+
+The nodes report the evidence (`cluster.runtime.network.reachability`). Random packet loss can imitate
+blocked UDP or a small MTU for a short time, so these causes need more evidence on an unstable link.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from itertools import chain
+from typing import Final, NamedTuple
+
+from cluster.observe.health.checks.slow_nodes import reports_stalls, timing_of
+from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.nodes.agreement import MemberViews
+from cluster.observe.state.nodes.stability import has_unstable_link
+from cluster.observe.view.format import joined, with_verb
+from cluster.observe.view.model import ClusterView, NodeView
+from cluster.observe.wording.commands import gossip_ports_text
+from cluster.values.members import MemberState, NodeId
+from cluster.values.observer.findings import Finding
+from cluster.values.snapshot import PathProblem
+
+_TCP_ERRORS: Final = {"timeout": "time out", "refused": "are refused", "closed": "are closed"}
+LASTING_PROBE_PERIODS: Final = 20
+"""Number of probe intervals without any datagram from a peer that random loss doesn't explain."""
+LASTING_STALLS: Final = 6
+"""Number of consecutive stalled connections that random loss doesn't explain."""
+
+
+class _ReportedPathProblem(NamedTuple):
+    """A network problem between two nodes, together with the node that reports it."""
+
+    node: NodeId
+    problem: PathProblem
+
+
+def _reported_problems(assessment: Assessment) -> defaultdict[str, list[_ReportedPathProblem]]:
+    """Return the problems that no fault or outage explains, by their kind."""
+    paths: defaultdict[str, list[_ReportedPathProblem]] = defaultdict(list)
+    for node in assessment.live_nodes:
+        for problem in node.path_problems:
+            if not _is_due_to_fault_or_outage(
+                assessment.view, assessment.membership, node, problem
+            ):
+                paths[problem.kind].append(_ReportedPathProblem(node.name, problem))
+    for kind in ("udp-blocked", "mtu-too-small", "tcp-blocked"):
+        if all(_might_be_random_loss(assessment, each) for each in paths[kind]):
+            del paths[kind]
+    return paths
+
+
+def _might_be_random_loss(assessment: Assessment, path: _ReportedPathProblem) -> bool:
+    view, problem = assessment.view, path.problem
+    if not has_unstable_link(view, assessment.now, (path.node, problem.peer)):
+        return False
+    if problem.kind == "tcp-blocked":
+        return problem.error in ("timeout", "closed")
+    if problem.kind == "mtu-too-small":  # It can stay for a minute after the last stall.
+        return problem.failures < LASTING_STALLS
+    period_us = timing_of(view.nodes[path.node]).probe_period_us
+    return problem.duration_us < LASTING_PROBE_PERIODS * period_us
+
+
+def nodes_without_tcp_quorum(assessment: Assessment) -> set[NodeId]:
+    paths = _reported_problems(assessment)["tcp-blocked"]
+    return {each.node for each in paths if _lacks_quorum(assessment.view.nodes[each.node], paths)}
+
+
+def check_network(assessment: Assessment) -> list[Finding]:
+    """Return one alarm for each kind of network problem that the live nodes report."""
+    view, paths = assessment.view, _reported_problems(assessment)
+    exhausted = {p.node for p in chain(*paths.values()) if p.problem.error == "too-many-files"}
+    alarms: list[Finding] = []
+    if exhausted:
+        alarms.append(_open_file_limit_alarm(sorted_nodes(exhausted)))
+    # A node without free file descriptors doesn't accept connections either.
+    if tcp := [p for p in paths["tcp-blocked"] if exhausted.isdisjoint((p.node, p.problem.peer))]:
+        alarms.append(_tcp_blocked_alarm(view, tcp))
+    if paths["udp-blocked"]:
+        alarms.append(_udp_blocked_alarm(view, paths["udp-blocked"]))
+    if paths["mtu-too-small"]:
+        alarms.append(_small_mtu_alarm(paths["mtu-too-small"]))
+    return alarms
+
+
+def _is_due_to_fault_or_outage(
+    view: ClusterView, membership: MemberViews, node: NodeView, problem: PathProblem
+) -> bool:
+    """Return whether a connectivity problem is explained by an injected fault, a stalling process,
+    or the peer being down.
+    """
+    peer = view.nodes.get(problem.peer)
+    if peer is None or peer.departed or peer.cannot_respond:
+        return True
+    if node.active_faults or peer.active_faults:
+        return True
+    is_timeout = problem.kind == "udp-blocked" or problem.error in ("timeout", "closed")
+    if is_timeout and (reports_stalls(node) or reports_stalls(peer)):
+        return True
+    state = membership.majority_state(peer.name)
+    if problem.kind == "udp-blocked":  # Blocked UDP makes a running peer look dead.
+        return state is MemberState.LEFT
+    return state is not None and state >= MemberState.DEAD
+
+
+def _affected_nodes(paths: list[_ReportedPathProblem]) -> tuple[NodeId, ...]:
+    return sorted_nodes(name for path in paths for name in (path.node, path.problem.peer))
+
+
+def _describe_paths(paths: list[_ReportedPathProblem], max_names: int) -> str:
+    """Describe where network problems occur. If all affected connections involve one node, the text
+    names that node. Otherwise it lists all nodes involved.
+    """
+    ends = _affected_nodes(paths)
+    shared = [name for name in ends if all(name in (p.node, p.problem.peer) for p in paths)]
+    if len(shared) != 1:
+        return f"between {joined(ends, max_names)}"
+    peers = [name for name in ends if name not in shared]
+    return f"between {shared[0]} and {len(peers)} peers"
+
+
+def _lacks_quorum(node: NodeView, paths: list[_ReportedPathProblem]) -> bool:
+    """Return whether the blocked paths leave the node without its master or without a quorum."""
+    blocked = {path.problem.peer for path in paths if path.node == node.name}
+    running = {name for name, belief in node.beliefs.items() if belief.state <= MemberState.SUSPECT}
+    reachable = (running - blocked) | {node.name}
+    if node.architecture == "masterless":
+        return len(reachable) < max(node.read_quorum, node.write_quorum)
+    if node.rule.leads and node.voting is not None:
+        return 2 * len(reachable.intersection(node.voting.founders)) <= len(node.voting.founders)
+    return node.rule.master not in reachable
+
+
+def _tcp_blocked_alarm(view: ClusterView, paths: list[_ReportedPathProblem]) -> Finding:
+    reporters = sorted_nodes(path.node for path in paths)
+    failing = [name for name in reporters if _lacks_quorum(view.nodes[name], paths)]
+    errors = " or ".join(sorted({_TCP_ERRORS.get(path.problem.error, "fail") for path in paths}))
+    # A node observes only the datagrams that it receives, so its own need the peer's report.
+    links = {(path.node, path.problem.peer) for path in paths}
+    evidence, protocols = ", although UDP passes", "TCP"
+    if any((peer, name) not in links for name, peer in links):
+        evidence, protocols = "", "TCP and UDP"
+    return build_alarm(
+        "queries-refused" if failing else "links-missing",
+        "tcp-blocked",
+        _affected_nodes(paths),
+        impact=f"{joined(failing)} cannot reach enough peers" if failing else "Some links are down",
+        cause=f"TCP connections {_describe_paths(paths, 5)} {errors}{evidence}",
+        next_step=f"allow {protocols} on {gossip_ports_text(view, _affected_nodes(paths))} in every firewall between these nodes",
+        short_text=f"TCP is blocked {_describe_paths(paths, SHORT_NAMES_MAX)}",
+        short_step=f"open the gossip port for {protocols}",
+        link_screen="members",
+    )
+
+
+def _open_file_limit_alarm(names: tuple[NodeId, ...]) -> Finding:
+    return build_alarm(
+        "links-missing",
+        "too-many-files",
+        names,
+        impact=f"{joined(names)} cannot connect to other nodes",
+        cause="the limit of open files is reached",
+        next_step=f"raise the limit (`ulimit -n`) and restart {joined(names)}",
+        short_text=f"{with_verb(names, 'is', 'are', SHORT_NAMES_MAX)} out of file descriptors",
+        short_step="raise `ulimit -n`",
+        link_screen="node",
+    )
+
+
+def _udp_blocked_alarm(view: ClusterView, paths: list[_ReportedPathProblem]) -> Finding:
+    return build_alarm(
+        "links-missing",
+        "udp-blocked",
+        _affected_nodes(paths),
+        impact="Running nodes can be declared dead",
+        cause=f"UDP probes {_describe_paths(paths, 5)} get no response, although TCP passes",
+        next_step=f"allow UDP on {gossip_ports_text(view, _affected_nodes(paths))} in every firewall between these nodes",
+        short_text=f"UDP is blocked {_describe_paths(paths, SHORT_NAMES_MAX)}",
+        short_step="open the gossip port for UDP",
+        link_screen="members",
+    )
+
+
+def _small_mtu_alarm(paths: list[_ReportedPathProblem]) -> Finding:
+    size = min(path.problem.segment_bytes for path in paths)
+    return build_alarm(
+        "links-missing",
+        "mtu-too-small",
+        _affected_nodes(paths),
+        impact="The network drops large packets",
+        cause=f"TCP segments of about {size:,} bytes are lost {_describe_paths(paths, 5)}, "
+        "although small packets pass",
+        next_step="lower the MTU of the nodes' interfaces to that of the path, "
+        "or allow the ICMP messages of path MTU discovery",
+        short_text=f"Large packets are lost {_describe_paths(paths, SHORT_NAMES_MAX)}",
+        short_step="lower the MTU of their interfaces",
+        link_screen="members",
+    )

@@ -1,0 +1,142 @@
+"""Checks for nodes that stay separate from a cluster, because each side might have data."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.observe.health.statements import info_finding, sorted_nodes
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.view.format import capitalized, joined, with_verb
+from cluster.observe.view.model import NodeView
+from cluster.observe.wording.commands import PLACEHOLDER, own_command
+from cluster.values.members import NodeId, natural_sort_key
+from cluster.values.observer.findings import Finding
+from cluster.values.snapshot import OtherClusterNode, OtherClusterRelation
+
+_MANUAL: Final = own_command("help", "rescue")
+
+
+class _Separation(NamedTuple):
+    """The nodes of one cluster that report another cluster, and the nodes that they report."""
+
+    reporters: list[NodeView]
+    others: list[OtherClusterNode]
+
+    @property
+    def other_names(self) -> tuple[NodeId, ...]:
+        return sorted_nodes(node.name for node in self.others)
+
+    @property
+    def reporter_names(self) -> tuple[NodeId, ...]:
+        return sorted_nodes(node.name for node in self.reporters)
+
+
+def check_other_clusters(assessment: Assessment) -> Iterator[Finding]:
+    """Report the nodes of other clusters that this cluster's nodes have met."""
+    if separation := _find_separation(assessment, "member"):
+        yield _same_members(separation, can_merge=assessment.architecture != "majority")
+    if separation := _find_separation(assessment, "history"):
+        yield _founded_twice(separation)
+    yield from check_seeds(assessment)
+
+
+def check_seeds(assessment: Assessment) -> Iterator[Finding]:
+    """Report the `--join` options that connect two clusters. The address of a former member often
+    remains in that option, and an unrelated node can reuse it.
+    """
+    separation = _find_separation(assessment, "seed")
+    if separation is None:
+        return
+    other = min(separation.others, key=lambda each: each.has_former_address)
+    reporter = next(node for node in separation.reporters if other in node.other_clusters)
+    impact = f"{other.name} at {other.http_address} is in a different cluster from {reporter.name}"
+    finding = info_finding(
+        "other-cluster",
+        f"{impact}, although one of them lists the other in --join",
+        f"{other.name} is in another cluster",
+        subcode="former-seed" if other.has_former_address else "seed",
+    )
+    step = (
+        "to keep the clusters separate, remove the address from --join, restart that node, and run "
+        f"{own_command('forget', '--accept-loss', '--at', PLACEHOLDER)} on each cluster"
+    )
+    if assessment.architecture in ("masterless", "primary"):
+        step = f"to merge the clusters and their data, {_join_step(other, reporter)}. {capitalized(step)}"
+    yield replace(finding, next_step=step, summary=finding.impact)
+
+
+def _join_step(other: OtherClusterNode, reporter: NodeView) -> str:
+    body = f'{{"command": "join", "address": "{other.gossip}"}}'
+    return f"send `{body}` to POST /command at {reporter.window}"
+
+
+def _find_separation(assessment: Assessment, relation: OtherClusterRelation) -> _Separation | None:
+    """Return the reports of one side. A view can contain both sides, because a survivor lists the
+    addresses of the other cluster's nodes as those of its members.
+    """
+    reporters: list[NodeView] = []
+    others: dict[tuple[NodeId, str], OtherClusterNode] = {}
+    for node in sorted(assessment.live_nodes, key=lambda node: natural_sort_key(node.name)):
+        reported = [other for other in node.other_clusters if other.relation == relation]
+        if not reported or (node.name, node.gossip) in others:
+            continue
+        if any(_is_same_node(other, each) for other in reported for each in reporters):
+            continue
+        reporters.append(node)
+        others.update(((other.name, other.gossip), other) for other in reported)
+    if not reporters:
+        return None
+    return _Separation(reporters, [others[key] for key in sorted(others)])
+
+
+def _is_same_node(other: OtherClusterNode, node: NodeView) -> bool:
+    return (other.name, other.gossip) == (node.name, node.gossip)
+
+
+def _same_members(separation: _Separation, *, can_merge: bool) -> Finding:
+    names, other = separation.other_names, separation.others[0]
+    subject = with_verb(names, "is", "are")
+    impact = f"{subject} in a different cluster from {joined(separation.reporter_names)}"
+    cause = "both clusters use the same node names and addresses, and each lacks the other's writes"
+    step = f"keep all data directories, and check {other.name} at {other.http_address}. "
+    if can_merge:
+        step += f"To merge the data, {_join_step(other, separation.reporters[0])}. "
+    else:
+        step += f"To keep the data of both clusters, follow {_MANUAL}. "
+    step += (
+        "To keep only one cluster's data instead, stop the other cluster, and run "
+        f"{own_command('forget', '--accept-loss', '--at', PLACEHOLDER)} on the remaining one"
+    )
+    if can_merge:
+        step += ". To reuse a stopped node, give it a new data directory and --join a running node"
+    return Finding(
+        "other-cluster",
+        impact,
+        cause,
+        names,
+        subcode="same-members",
+        summary=f"{impact}: {cause}",
+        short=f"{subject} in another cluster",
+        next_step=step,
+        short_step="keep all data directories",
+    )
+
+
+def _founded_twice(separation: _Separation) -> Finding:
+    names = separation.other_names
+    impact = f"The writes on {joined(names)} are missing on {joined(separation.reporter_names)}"
+    cause = "the cluster was founded a second time, with empty data directories"
+    return Finding(
+        "other-cluster",
+        impact,
+        cause,
+        names,
+        subcode="founded-twice",
+        summary=f"{impact}: {cause}",
+        short=impact,
+        next_step=f"keep all data directories, and choose a history as {_MANUAL} describes",
+        short_step="keep all data directories",
+    )

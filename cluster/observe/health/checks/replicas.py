@@ -1,0 +1,185 @@
+"""Reports how many replicas hold the data, and which transfers are running."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from cluster.observe.health.incidents import partition_transfers_finding
+from cluster.observe.health.statements import info_finding, sorted_nodes
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.data.coverage import (
+    ReplicaShortfall,
+    has_left,
+    masters_without_replica,
+    replica_shortfall,
+)
+from cluster.observe.state.data.placement import partitions_by_node
+from cluster.observe.state.nodes.agreement import is_live
+from cluster.observe.state.nodes.diagnoses import FAILED_DISK
+from cluster.observe.state.system import is_inspected, nodes_not_replicating
+from cluster.observe.view.format import capitalized, counted, format_ring_share, joined, with_verb
+from cluster.observe.view.model import NodeView
+from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+from cluster.values.snapshot import RingTable
+
+_NUMBER_WORDS: Final = {2: "two", 3: "three", 4: "four", 5: "five"}
+
+
+def check_replicas(assessment: Assessment) -> list[Finding]:
+    view, ring = assessment.view, assessment.ring
+    if ring is None:
+        return []
+    if assessment.architecture != "masterless":
+        return [_replica_layout_finding(assessment, ring)]
+    if assessment.is_split:
+        # The replicas on another side still exist, so a count would suggest a loss.
+        if not assessment.health.divided:
+            return []
+        text = f"The split divides {format_ring_share(ring, assessment.health.divided)}"
+        return [info_finding("replicas-reduced", text, subcode="divided")]
+    shortfall = replica_shortfall(ring, assessment.replicas, assessment.health.wanted)
+    if view.observed.skipped_checks and (shortfall is None or assessment.is_calm):
+        return []  # The count would be a guess.
+    # A failed disk has a finding of its own.
+    backlogged = sorted_nodes(
+        assessment.missing_writes.difference(assessment.nodes_with(*FAILED_DISK))
+    )
+    if shortfall is None and backlogged:
+        text = f"{with_verb(backlogged, 'is', 'are')} missing recent writes"
+        return [info_finding("replicas-reduced", text, subcode="hint-backlog", nodes=backlogged)]
+    if shortfall is None and assessment.unrepaired:
+        return [_unrepaired_finding(sorted_nodes(assessment.unrepaired))]
+    if shortfall is None:
+        return [_full_replication_finding(ring)]
+    if shortfall.have and _is_rebalancing(assessment, ring):
+        return []
+    return [_shortfall_finding(assessment, ring, shortfall)]
+
+
+def check_empty_cluster(assessment: Assessment) -> Iterator[Finding]:
+    """Report a cluster without keys, which looks healthy even if its nodes use the wrong disks."""
+    if assessment.is_external or not is_inspected(assessment.view):
+        return
+    for node in assessment.view.nodes.values():
+        # A leave under a master can keep the data in the node's directory.
+        if assessment.architecture == "masterless" and has_left(node, assessment.membership):
+            continue
+        if not is_live(node, assessment.now) or node.keys or node.hint_count or node.rejoin_wait:
+            return
+    yield info_finding("cluster-empty", "The cluster is empty: it stores no keys")
+
+
+def check_transfers(assessment: Assessment) -> Iterator[Finding]:
+    """Report the transfers that aren't part of the recovery from a failure."""
+    if receivers := _receiving_nodes(assessment):
+        yield partition_transfers_finding(receivers)
+
+
+def check_returning_data(assessment: Assessment) -> Iterator[Finding]:
+    if assessment.returning:
+        text = f"Earlier writes to {counted(len(assessment.returning), 'partition')} are being copied back"
+        yield info_finding("partitions-copying", text, subcode="returning")
+
+
+def _receiving_nodes(assessment: Assessment) -> list[NodeView]:
+    if not assessment.is_calm:
+        return []
+    stalled = nodes_not_replicating(assessment.view)
+    return [node for node in assessment.live_nodes if node.filling and node.name not in stalled]
+
+
+def _is_rebalancing(assessment: Assessment, ring: RingTable) -> bool:
+    """Return whether replicas are missing only because they are moving."""
+    return bool(_receiving_nodes(assessment)) and not _absent_owners(assessment, ring)
+
+
+def _absent_owners(assessment: Assessment, ring: RingTable) -> list[NodeId]:
+    return [name for name in ring.members if assessment.side_of(name) is None]
+
+
+def _shortfall_finding(
+    assessment: Assessment, ring: RingTable, shortfall: ReplicaShortfall
+) -> Finding:
+    count, have, wanted = shortfall
+    noun = "node" if ring.led else "replica"  # "Replica" would exclude a partition's master.
+    share = capitalized(format_ring_share(ring, count))
+    has, lacks = "have", "lack"
+    if count == 1 and not ring.slots:
+        has, lacks = "has", "lacks"
+    if not have:
+        return info_finding(
+            "replicas-reduced", f"{share} {lacks} a reachable {noun}", subcode="none-left"
+        )
+    remaining = f"{have} of {wanted} {noun}s"
+    if assessment.has_too_few_owners and have == ring.replicas:
+        subcode, text = "owner-removed", f"Every key has only {remaining}"
+    elif have < wanted - 1:
+        subcode, text = "several-missing", f"{share} {has} {remaining} left"
+    elif count == ring.partitions:
+        subcode, text = "one-missing", f"Every key still has {remaining}"
+    else:
+        subcode, text = "one-missing", f"{share} {has} {remaining}"
+    short = ""
+    if not assessment.is_external:
+        short = f"{'All' if count == ring.partitions else 'Some'} keys have {remaining}"
+    return info_finding("replicas-reduced", text, short, subcode=subcode)
+
+
+def _unrepaired_finding(names: Sequence[NodeId]) -> Finding:
+    text = f"Some replicas on {joined(names)} may lack writes"
+    short = "Some replicas may lack writes"
+    return info_finding("replicas-available", text, short, subcode="unrepaired", nodes=names)
+
+
+def _full_replication_finding(ring: RingTable) -> Finding:
+    """Return the status message for a ring whose replicas are all available."""
+    sizes = sorted({len(owners) for owners in ring.owners}) if ring.led else [ring.replicas]
+    if sizes == [1]:
+        return info_finding(
+            "replicas-available", "Every key is stored on a single node", subcode="one-owner"
+        )
+    if alone := masters_without_replica(ring):
+        short = f"{with_verb(alone, 'has', 'have')} no replica"
+        text = f"Every key has a master; {short}"
+        return info_finding("replicas-available", text, short, subcode="no-replica", nodes=alone)
+    most = sizes[-1]
+    if ring.led:
+        count = f"{sizes[0]} to {most}" if len(sizes) > 1 else most
+        return info_finding("replicas-available", f"Every key is replicated on {count} nodes")
+    short = f"Every key has {_NUMBER_WORDS.get(most, most)} replicas"
+    return info_finding("replicas-available", f"Every key has {most} of {most} replicas", short)
+
+
+def _replica_layout_finding(assessment: Assessment, ring: RingTable) -> Finding:
+    """State where an architecture with a master stores its data."""
+    absent = _absent_owners(assessment, ring)
+    if assessment.architecture == "single":
+        text = f"All data is stored only on {ring.members[0]}"
+        if absent:
+            text += "'s disk"
+        return info_finding("replica-layout", text, subcode="single", nodes=ring.members)
+    if assessment.architecture == "primary":
+        return _worker_layout_finding(assessment, ring, absent)
+    total = len({*ring.members, *assessment.down})
+    up = f"{len(ring.members) - len(absent)} of {total} replicas are up"
+    if assessment.architecture == "failover":
+        text = f"{up}; replication is asynchronous"
+        return info_finding(
+            "replica-layout", text, "Replication is asynchronous", subcode="failover"
+        )
+    text = f"{up}; the quorum is {assessment.write_quorum}"
+    return info_finding("replica-layout", text, up, subcode="majority")
+
+
+def _worker_layout_finding(
+    assessment: Assessment, ring: RingTable, absent: list[NodeId]
+) -> Finding:
+    if not absent:
+        text = f"Keys are spread over {counted(len(ring.members), 'worker')} without replication"
+        return info_finding("replica-layout", text, subcode="primary")
+    count = sum(len(partitions_by_node(ring)[name]) for name in absent)
+    text = f"{count} of {ring.partitions} partitions were stored only on {joined(absent)}"
+    short = f"{len(assessment.unreachable)} partitions are unavailable"
+    return info_finding("replicas-reduced", text, short, subcode="only-copy-lost", nodes=absent)

@@ -1,0 +1,85 @@
+"""Checks of the replica states and the caveats that an adapter declares in its evidence."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.observe.health.statements import info_finding
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.requirements import replicas_in_state
+from cluster.observe.view.format import with_verb
+from cluster.values.members import NodeId
+from cluster.values.observer.evidence import Evidence, Replica
+from cluster.values.observer.findings import Finding
+
+REPLICA_ALARMS: Final = ("replica-diverged", "replica-behind", "replica-idle")
+"""The subcodes of the findings that carry an adapter's cause and next step."""
+
+
+def check_replica_states(assessment: Assessment) -> Iterator[Finding]:
+    """Report each node with a replica that is diverged or behind, unless the adapter reports it."""
+    view = assessment.view
+    evidence = view.observed.evidence or Evidence(())
+    explained: set[NodeId] = set()
+    for replica in replicas_in_state(evidence, "diverged"):
+        explained.add(replica.node)
+        yield Finding(
+            "data-diverges",
+            f"{replica.node} has a different copy of {replica.subject}",
+            replica.reason,
+            (replica.node,),
+            next_step=replica.next_step,
+            short=f"{replica.node} has different data",
+            first_step="back up every copy",
+            subcode="replica-diverged",
+        )
+    for finding in view.adapter_findings:
+        if finding.alarm and finding.code != "answers-slow":
+            explained.update(finding.nodes)
+    recovering: list[NodeId] = []
+    idle: list[Replica] = []
+    for replica in replicas_in_state(evidence, "behind"):
+        name = replica.node
+        is_filling = name in view.nodes and view.nodes[name].filling > 0
+        if name in explained or (is_filling and replica.is_catching_up):
+            continue
+        if replica.is_recovering and replica.is_idle:
+            idle.append(replica)
+            continue
+        if replica.is_recovering:
+            recovering.append(name)
+            continue
+        yield Finding(
+            "copies-missing",
+            f"{name} has an outdated copy of {replica.subject}",
+            replica.reason,
+            (name,),
+            next_step=replica.next_step,
+            short=f"{name} has outdated data",
+            first_step=f"check {name}",
+            subcode="replica-behind",
+        )
+    if idle:
+        names = [replica.node for replica in idle]
+        short = f"{with_verb(names, 'is', 'are')} not synchronized"
+        text = f"{short}, because {idle[0].reason}" if len(idle) == 1 else short
+        notice = info_finding(
+            "replica-recovering", text, short, subcode="replica-idle", nodes=names
+        )
+        yield replace(notice, next_step=idle[0].next_step)
+    if recovering:
+        text = f"{with_verb(recovering, 'is', 'are')} still catching up"
+        yield info_finding("replica-recovering", text, nodes=recovering)
+
+
+def check_caveats(assessment: Assessment) -> Iterator[Finding]:
+    """Report the warnings about this cluster. An assumption is true of any cluster of its system,
+    and only `--without` reports a stop risk.
+    """
+    evidence = assessment.view.observed.evidence or Evidence(())
+    for caveat in evidence.caveats:
+        if caveat.kind not in ("assumption", "stop-risk"):
+            yield info_finding("caveat", caveat.text, subcode=caveat.kind, nodes=caveat.nodes)

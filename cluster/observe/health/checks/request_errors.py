@@ -1,0 +1,84 @@
+"""Reports why requests fail, from the nodes' counts of error codes.
+
+These findings are notices. `checks.requests` decides whether the failures need an alarm.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from cluster.config import SECOND
+from cluster.observe.health.statements import SHORT_NAMES_MAX, sorted_nodes
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.view.format import counted, joined
+from cluster.observe.view.key_operation import printable_text
+from cluster.observe.view.model import NodeView
+from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+from cluster.values.request_counts import sum_by_reason
+from cluster.values.request_errors import RequestService, error_remedy
+from cluster.values.snapshot import RECENT_US
+
+INVALID_REASONS_MAX: Final = 3
+"""Number of reasons that get a notice, so that one noisy client doesn't hide another."""
+_PERIOD: Final = f"in the last {RECENT_US // SECOND} s"
+_SUBJECTS: Final = {"rooms": "room", "topics": "topic"}
+
+
+class ErrorReason(NamedTuple):
+    """One error code that several nodes can have returned. Its texts are printable."""
+
+    code: str
+    requests: int
+    nodes: tuple[NodeId, ...]
+    description: str
+    """The code, followed by the latest key if that is known."""
+
+
+def error_reasons(
+    nodes: Sequence[NodeView], *, is_invalid: bool = False, service: RequestService | None = None
+) -> list[ErrorReason]:
+    """Return the reasons for the failures, or for the invalid requests, the most frequent first."""
+    counts = [(node.name, error) for node in nodes for error in node.recent.errors]
+    reasons: list[ErrorReason] = []
+    for total in sum_by_reason(error for _, error in counts):
+        if total.is_invalid != is_invalid or service not in (None, total.service):
+            continue
+        names = sorted_nodes(name for name, error in counts if error.reason == total.reason)
+        code = printable_text(total.code)
+        description = f"`{code}`"
+        if total.last_key:
+            subject = _SUBJECTS.get(total.service, "key")
+            description += f' (latest {subject} "{printable_text(total.last_key)}")'
+        reasons.append(ErrorReason(code, total.count, names, description))
+    return reasons
+
+
+def check_failure_reason(assessment: Assessment) -> Iterator[Finding]:
+    """Report the leading reason for which the cluster has failed valid requests."""
+    for reason in error_reasons(assessment.live_nodes)[:1]:
+        requests = counted(reason.requests, "request")
+        impact = f"{requests} failed at {joined(reason.nodes)} {_PERIOD}"
+        yield _notice("requests-failed", reason, impact, f"{requests} failed")
+
+
+def check_invalid_requests(assessment: Assessment) -> Iterator[Finding]:
+    for reason in error_reasons(assessment.live_nodes, is_invalid=True)[:INVALID_REASONS_MAX]:
+        requests = counted(reason.requests, "invalid request")
+        impact = f"{joined(reason.nodes, len(reason.nodes))} rejected {requests} {_PERIOD}"
+        short = f"{joined(reason.nodes, SHORT_NAMES_MAX)} rejected {requests}"
+        yield _notice("requests-invalid", reason, impact, short)
+
+
+def _notice(code: str, reason: ErrorReason, impact: str, short: str) -> Finding:
+    return Finding(
+        code,
+        impact,
+        reason.description,
+        reason.nodes,
+        alarm=False,
+        next_step=error_remedy(reason.code),
+        short=f"{short}: {reason.code}",
+        summary=f"{impact}: {reason.code}",
+    )

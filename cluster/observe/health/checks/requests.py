@@ -1,0 +1,162 @@
+"""Checks the results of requests, and the disks that fail. Gossip detects neither."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from cluster.observe.health.checks.clients import client_effect
+from cluster.observe.health.checks.data import COPYING_US, check_availability
+from cluster.observe.health.checks.members import member_state_text, unhealthy_nodes_by_state
+from cluster.observe.health.checks.request_errors import error_reasons
+from cluster.observe.health.checks.room_code import check_room_code
+from cluster.observe.health.incidents import request_rate_finding
+from cluster.observe.health.refusals import SPAN_US, currently_failing_nodes, measured_failures
+from cluster.observe.health.secrets import find_secret_mismatch
+from cluster.observe.health.statements import drop_none, info_finding
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.state.nodes.diagnoses import FAILED_DISK
+from cluster.observe.view.format import duration, joined, singular_or_plural, with_verb
+from cluster.observe.view.model import ClusterView, NodeView
+from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+from cluster.values.request_errors import RequestService
+
+RECENT_FAILURE_US: Final = 5_000_000
+"""Microseconds after an incident during which failed operations are attributed to that incident. It
+matches the period of `RecentOperations.failed_lately`.
+"""
+REASON_MAX: Final = 32
+"""Maximum length of a disk error that the verdict includes."""
+
+
+def check_operations(assessment: Assessment) -> Iterator[Finding]:
+    """Report the nodes on which many reads and writes fail for no known reason."""
+    failures = measured_failures(assessment.view, assessment.now)
+    if failures is None or not (failures.is_frequent and failures.nodes):
+        return
+    failing = [assessment.view.nodes[name] for name in failures.nodes]
+    if _are_failures_explained(assessment, failing):
+        return
+    # The nodes' own counts don't show whether the failures continue.
+    verb = "fail" if failures.span_us == SPAN_US else "failed"
+    impact = f"Reads or writes {verb} at {joined(failures.nodes)}"
+    if assessment.view.casebook.network_fault:
+        impact = f"Reads or writes {verb} on an unreliable network"
+    impact += _leading_code(failing, "keys")
+    yield Finding(
+        "queries-refused",
+        impact,
+        nodes=failures.nodes,
+        subcode="operations-fail",
+        summary=f"{impact}: {failures}",
+    )
+
+
+def check_room_calls(assessment: Assessment) -> Iterator[Finding]:
+    """Report the nodes on which many room calls fail, unless another finding explains that."""
+    failing = currently_failing_nodes(assessment.view, assessment.now, "rooms")
+    if not failing or not assessment.is_calm or assessment.has_faulty_links:
+        return
+    if _are_failures_explained(assessment, failing) or check_room_code(assessment):
+        return
+    names = tuple(node.name for node in failing)
+    impact = f"Room calls failed at {joined(names)}{_leading_code(failing, 'rooms')}"
+    yield Finding(
+        "application-stopped", impact, nodes=names, link="rooms", subcode="room-calls-fail"
+    )
+
+
+def _leading_code(nodes: Sequence[NodeView], service: RequestService) -> str:
+    """Return the most frequent error as a suffix, which is empty for nodes of earlier releases."""
+    reasons = error_reasons(nodes, service=service)
+    return f" ({reasons[0].code})" if reasons else ""
+
+
+def _are_failures_explained(assessment: Assessment, failing: list[NodeView]) -> bool:
+    """Return whether a current or recent problem accounts for the failed operations."""
+    view, now = assessment.view, assessment.now
+    if assessment.is_split or assessment.down or check_availability(assessment):
+        return True
+    if find_secret_mismatch(view, assessment.membership, now):
+        return True
+    if assessment.nodes_with(*FAILED_DISK) and not assessment.accepts_every_write:
+        return True
+    for incident in incident_accounts(view, now):
+        is_recent = max(incident.ended, incident.stage("back").began) > now - RECENT_FAILURE_US
+        if is_recent or (incident.is_network_wide and incident.fault and not incident.ended):
+            return True
+    if assessment.architecture == "masterless" or assessment.nodes_with("unread"):
+        return _has_new_process(failing, now)
+    if assessment.architecture != "majority" or not assessment.has_agreed_master:
+        return True
+    # Partial failures are normal during an election.
+    counts = (node.recent.key_requests for node in failing)
+    is_partial = all(each.failed < each.tried for each in counts)
+    return is_partial or _has_new_process(view.nodes.values(), now)
+
+
+def _has_new_process(nodes: Iterable[NodeView], now: int) -> bool:
+    return any(node.started_at > now - COPYING_US - RECENT_FAILURE_US for node in nodes)
+
+
+def check_request_rate(assessment: Assessment) -> list[Finding]:
+    if not assessment.is_calm:
+        return []
+    return drop_none(request_rate_finding(assessment.view, assessment.now))
+
+
+def check_disks(assessment: Assessment) -> Iterator[Finding]:
+    """Report the disks that hang or reject writes. A suspect node's rejections are only a notice."""
+    view, now = assessment.view, assessment.now
+    if not assessment.nodes_with(*FAILED_DISK):
+        return
+    is_outage = not any(side.writable or side.service == "no-master" for side in assessment.sides)
+    code = "writes-refused" if is_outage else "copies-missing"
+    if hung := assessment.nodes_with("disk-hung"):
+        impact = (
+            f"The {singular_or_plural(hung, 'disk', 'disks')} of {with_verb(hung, 'hangs', 'hang')}"
+        )
+        longest_us = max(view.nodes[name].recent.latest_commit_us or 0 for name in hung)
+        cause = f"a commit has taken {duration(longest_us)}"
+        yield Finding(code, impact, cause, tuple(hung), subcode="disk-hung")
+    names = unhealthy_nodes_by_state(view, now).get("refusing", [])
+    if names:
+        text, short = _disk_texts(view, names)
+        impact = member_state_text("refusing", names)
+        if is_outage:
+            effect = client_effect(assessment)
+            impact = f"{effect.short}: {failing_disks_text(names, len(names))} writes"
+            if effect.kind == "some-fail" and view.nodes[names[0]].disk_full:
+                text = short  # The nodes do store some writes.
+        yield Finding(
+            code, impact, nodes=tuple(names), subcode="refusing", summary=text, short=short
+        )
+    if others := [name for name in assessment.refusing if name not in names]:
+        yield info_finding("disk-refuses-writes", *_disk_texts(view, others), nodes=others)
+
+
+def _disk_texts(view: ClusterView, names: list[NodeId]) -> tuple[str, str]:
+    """Return the long and the short description of disks that reject writes."""
+    first = view.nodes[names[0]]
+    cause = first.disk_cause or first.refusal
+    reason = singular_or_plural(names, "its disk rejects writes", "their disks reject writes")
+    short = f"{joined(names)} cannot store writes"
+    if first.disk_full:
+        reason = singular_or_plural(names, "its disk is full", "their disks are full")
+        short = with_verb(names, "has a full disk", "have full disks")
+    elif 0 < len(cause) <= REASON_MAX:
+        reason += f": {cause}"
+    return f"{joined(names)} cannot store writes ({reason})", short
+
+
+def failing_disks_text(names: list[NodeId], max_names: int = 5) -> str:
+    """Return the start of a sentence about failing disks, such as "n1's disk rejects" or "the disks
+    of n1 and n2 reject".
+
+    If there are more than `max_names` nodes, they are counted instead of listed.
+    """
+    if len(names) == 1:
+        return f"{names[0]}'s disk rejects"
+    return f"the disks of {joined(names, max_names)} reject"

@@ -1,0 +1,196 @@
+"""Health checks for room code: the `--rooms` file, the worker process and stopped rooms.
+
+Nodes of earlier releases don't report their room code, and are left out.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Final
+
+from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, drop_none, sorted_nodes
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.view.format import counted, joined, singular_or_plural, with_verb
+from cluster.observe.wording.commands import any_address, own_command
+from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+from cluster.values.room_jobs import escape_unprintable
+from cluster.values.snapshot import RoomCode
+
+ROOMS_NAMED_MAX: Final = 3
+ERROR_MAX: Final = 200
+"""Maximum number of characters of a worker's error that an alarm includes."""
+
+_RoomCodeByNode = dict[NodeId, RoomCode]
+
+
+def check_room_code(assessment: Assessment) -> list[Finding]:
+    """Check the application code that defines rooms on each live node, and return an alarm for each
+    problem, such as differing versions.
+    """
+    reports = {node.name: node.room_code for node in assessment.live_nodes if node.room_code}
+    if not reports:
+        return []
+    return drop_none(
+        _diverged_rooms_alarm(assessment, reports),
+        _blocked_rooms_alarm(reports),
+        _worker_failure_alarm(reports),
+        _missing_room_kind_alarm(reports),
+        _quarantined_rooms_alarm(assessment, reports),
+        _missing_rooms_file_alarm(reports),
+        _rooms_file_mismatch_alarm(reports),
+    )
+
+
+def _missing_rooms_file_alarm(reports: _RoomCodeByNode) -> Finding | None:
+    names = sorted_nodes(name for name, code in reports.items() if not code.digest)
+    loaded = sorted_nodes(name for name, code in reports.items() if code.digest)
+    if not names or not loaded:
+        return None
+    return build_alarm(
+        "views-differ",
+        "rooms-file-missing",
+        names,
+        impact=f"{joined(names)} cannot run user-defined rooms",
+        cause=f"{with_verb(loaded, 'has', 'have')} a --rooms file, "
+        f"and {with_verb(names, 'has', 'have')} none",
+        next_step=f"restart {joined(names)} with the same --rooms file",
+        short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no --rooms file",
+        short_step=f"restart {singular_or_plural(names, 'it', 'them')} with the file of {loaded[0]}",
+        link_screen="rooms",
+    )
+
+
+def _rooms_file_mismatch_alarm(reports: _RoomCodeByNode) -> Finding | None:
+    """Return an alarm for the nodes whose rooms file differs from the most common version."""
+    versions = {name: (code.digest, code.kinds) for name, code in reports.items() if code.digest}
+    counts = Counter(versions.values())
+    if len(counts) < 2:
+        return None
+    common = counts.most_common(1)[0][0]
+    names = sorted_nodes(name for name, version in versions.items() if version != common)
+    others = sorted_nodes(versions.keys() - names)
+    return build_alarm(
+        "views-differ",
+        "rooms-file-differs",
+        names,
+        impact="A room can behave differently when it moves to another node",
+        cause=f"the --rooms file of {joined(names)} differs from that of {joined(others)}",
+        next_step="restart the outdated nodes with the current file, one at a time",
+        short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} a different --rooms file",
+        short_step="give all nodes the same file",
+        link_screen="rooms",
+    )
+
+
+def _missing_room_kind_alarm(reports: _RoomCodeByNode) -> Finding | None:
+    affected = {name: code for name, code in reports.items() if code.unrunnable_count}
+    if not affected:
+        return None
+    names, count = sorted_nodes(affected), sum(code.unrunnable_count for code in affected.values())
+    kinds = sorted({kind for code in affected.values() for kind in code.missing_kinds})
+    return build_alarm(
+        "application-stopped",
+        "room-kind-missing",
+        names,
+        impact=f"{counted(count, 'room rejects', 'rooms reject')} every call",
+        cause=f"no --rooms file on {joined(names)} defines {_format_example_names(kinds, len(kinds))}",
+        next_step=f"restart {joined(names)} with a --rooms file that defines every kind in use",
+        short_text=f"{with_verb(names, 'lacks', 'lack', SHORT_NAMES_MAX)} the code for {counted(count, 'room')}",
+        short_step=f"restart {singular_or_plural(names, 'it', 'them')} with the right --rooms file",
+        link_screen="rooms",
+    )
+
+
+def _quarantined_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -> Finding | None:
+    affected = {name: code for name, code in reports.items() if code.quarantined_count}
+    if not affected:
+        return None
+    names, count = sorted_nodes(affected), sum(code.quarantined_count for code in affected.values())
+    rooms = sorted(room for code in affected.values() for room in code.quarantined)
+    subject = counted(count, "room is", "rooms are")
+    command = own_command("rooms", any_address(assessment.view, assessment.now))
+    return build_alarm(
+        "application-stopped",
+        "room-quarantined",
+        names,
+        impact=f"{subject} quarantined on {joined(names)}",
+        cause=f"the code of {_format_example_names(rooms, count)} failed repeatedly",
+        next_step=f"run {command} to see the error, fix the --rooms file, "
+        "restart the nodes one at a time, and open the room again",
+        short_text=f"{subject} quarantined on {joined(names, SHORT_NAMES_MAX)}",
+        short_step=f"{command} shows the error",
+        link_screen="rooms",
+    )
+
+
+def _diverged_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -> Finding | None:
+    affected = {name: code for name, code in reports.items() if code.diverged_count}
+    if not affected:
+        return None
+    rooms = sorted({room for code in affected.values() for room in code.diverged})
+    count = sum(code.diverged_count for code in affected.values())
+    address = any_address(assessment.view, assessment.now)
+    example = rooms[0] if rooms else "NAME"
+    list_states = own_command("room", operands=(address, example, "states"))
+    resolve = own_command("room", operands=(address, example, "resolve", "ID"))
+    subject = f"{'Room' if count == 1 else 'Rooms'} {_format_example_names(rooms, count)}"
+    return build_alarm(
+        "application-stopped",
+        "room-diverged",
+        sorted_nodes(affected),
+        impact=f"{subject} {'has' if count == 1 else 'have'} diverged, and {'rejects' if count == 1 else 'reject'} every call",
+        cause=f"{'it has' if count == 1 else 'each has'} several states that cannot be merged",
+        next_step=f"run {list_states} to see the cause and the states. Then either correct `merge` "
+        f"and open the room again, or keep only one state with {resolve}",
+        short_text=f"{subject} {'has' if count == 1 else 'have'} diverged",
+        short_step=f"{list_states} shows why",
+        link_screen="rooms",
+    )
+
+
+def _blocked_rooms_alarm(reports: _RoomCodeByNode) -> Finding | None:
+    affected = {name: code for name, code in reports.items() if code.blocked_count}
+    if not affected:
+        return None
+    rooms = sorted({room for code in affected.values() for room in code.blocked})
+    names, count = sorted_nodes(affected), sum(code.blocked_count for code in affected.values())
+    subject = counted(count, "room without `merge` rejects", "rooms without `merge` reject")
+    return build_alarm(
+        "application-stopped",
+        "room-lacks-majority",
+        names,
+        impact=f"{subject} calls on {joined(names)}",
+        cause=f"most replicas of {_format_example_names(rooms, count)} are unavailable there",
+        next_step="start or reconnect the absent nodes, or resolve the reported loss of data",
+        short_text=f"{subject} calls",
+        short_step="start or reconnect the absent nodes",
+        link_screen="rooms",
+    )
+
+
+def _worker_failure_alarm(reports: _RoomCodeByNode) -> Finding | None:
+    names = sorted_nodes(name for name, code in reports.items() if code.worker_error)
+    if not names:
+        return None
+    error = escape_unprintable(reports[names[0]].worker_error)[:ERROR_MAX].rstrip(".")
+    return build_alarm(
+        "application-stopped",
+        "room-worker-fails",
+        names,
+        impact=f"User-defined rooms on {joined(names)} reject every call",
+        cause=f"the worker process cannot start ({error})",
+        next_step=f"repair the --rooms file on {joined(names)}",
+        short_text=f"The room worker cannot start on {joined(names, SHORT_NAMES_MAX)}",
+        short_step="repair the --rooms file",
+        link_screen="rooms",
+    )
+
+
+def _format_example_names(names: list[str], total: int) -> str:
+    """Format a list of names for a message, such as "`a`, `b` and 5 more". `total` is the total
+    number of names.
+    """
+    shown = names[:ROOMS_NAMED_MAX]
+    text = ", ".join(f"`{escape_unprintable(name)}`" for name in shown)
+    return f"{text} and {total - len(shown):,} more" if total > len(shown) else text

@@ -1,0 +1,90 @@
+"""Reports the masterless nodes whose process, disk or link is much slower than those of their peers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.config import DEMO, MS, PROFILES, MembershipConfig
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.nodes.diagnoses import SLOW, compare_delay
+from cluster.observe.view.format import duration, joined
+from cluster.observe.view.model import NodeView
+from cluster.observe.wording.commands import ping_command
+from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+
+SLOW_COMMIT_US: Final = 250 * MS
+"""Median duration from which commits are slow even if those of the peers are no faster."""
+_PINGS: Final = 10
+STALL_CAUSES: Final = "CPU load, a CPU limit or swapping"
+_SYMPTOMS_AND_STEPS: Final = {
+    "process": ("its timers are late by", f"check the host of {{}} for {STALL_CAUSES}"),
+    "disk": ("a commit takes", "check the disk of {} for errors and for other load (`iostat -x`)"),
+    "link": (
+        "a ping takes",
+        "check the network between {} and its peers, as with {ping} on another host",
+    ),
+}
+
+
+def check_slow_nodes(assessment: Assessment) -> Iterator[Finding]:
+    view = assessment.view
+    for name in assessment.nodes_with(*SLOW):
+        diagnosis = assessment.diagnoses[name]
+        delays_us = compare_delay(view, assessment.now, view.nodes[name], diagnosis)
+        if delays_us is None or (diagnosis == "slow-link" and assessment.has_faulty_links):
+            continue  # `check_links` reports an injected delay.
+        part = diagnosis.removeprefix("slow-")
+        symptom, step = _SYMPTOMS_AND_STEPS[part]
+        own, peers = map(duration, delays_us)
+        impact, cause = (
+            f"The {part} of {name} is slow",
+            f"{symptom} {own}, against {peers} on its peers",
+        )
+        yield Finding(
+            "node-slow",
+            impact,
+            cause,
+            (name,),
+            alarm=False,
+            next_step=step.format(name, ping=ping_command(view, name, _PINGS)),
+            subcode=part,
+            summary=f"{impact}: {cause}",
+        )
+
+
+def check_slow_commits(assessment: Assessment) -> Iterator[Finding]:
+    """Report the slow disks that are too many to stand out from their peers."""
+    commits_us: dict[NodeId, int] = {}
+    for node in assessment.live_nodes:
+        # A busy process is late to notice the end of a commit.
+        took_us = (node.recent.median_commit_us or 0) - (node.recent.median_lag_us or 0)
+        if took_us >= SLOW_COMMIT_US and not assessment.diagnoses[node.name]:
+            commits_us[node.name] = took_us
+    if not commits_us:
+        return
+    names = joined(list(commits_us))
+    if len(commits_us) == len(assessment.view.nodes) > 1:
+        names = "every node"
+    impact = f"Commits are slow on {names}"
+    cause = f"a commit takes {duration(min(commits_us.values()))} or longer"
+    yield Finding(
+        "node-slow",
+        impact,
+        cause,
+        tuple(commits_us),
+        alarm=False,
+        next_step=f"check the storage of {names} for other load and for an I/O limit (`iostat -x`)",
+        subcode="commits",
+        summary=f"{impact}: {cause}",
+    )
+
+
+def reports_stalls(node: NodeView) -> bool:
+    """Return whether a node's process has recently paused for long enough to miss a probe."""
+    return node.recent.longest_lag_us > timing_of(node).stall_us
+
+
+def timing_of(node: NodeView) -> MembershipConfig:
+    return next((each for name, each in PROFILES.items() if name == node.profile), DEMO).membership

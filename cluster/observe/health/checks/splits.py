@@ -1,0 +1,210 @@
+"""Checks for a network split, and reports which requests each side can serve."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import chain
+from typing import Final
+
+from cluster.observe.health.checks.clients import client_effect
+from cluster.observe.health.checks.masters import term_suffix
+from cluster.observe.health.incidents import split_sides_text
+from cluster.observe.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
+from cluster.observe.health.statements import info_finding, sorted_nodes
+from cluster.observe.state.assessment import Assessment, Side
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.state.nodes.agreement import MemberViews, NodeGroups, member_agreement
+from cluster.observe.state.system import down_since_first_poll, engine_info
+from cluster.observe.view.format import (
+    capitalized,
+    counted,
+    duration,
+    join_spaced,
+    joined,
+    with_verb,
+)
+from cluster.observe.view.model import ClusterView
+from cluster.observe.wording.external_systems import (
+    JOIN_DATA,
+    diverged_data_findings,
+    reconnect_conditions_and_actions,
+    unconnected_nodes_text,
+)
+from cluster.values.members import MemberState, NodeId
+from cluster.values.observer.findings import Finding
+
+NAMED_MAX: Final = 60
+"""Maximum width in columns of the node names that describe a split. Longer names are abbreviated to
+their distinguishing parts.
+"""
+_SHORT_SPLIT_MAX: Final = 60
+"""Columns that an 80-column dashboard has for the verdict during a split."""
+
+
+def check_split(assessment: Assessment) -> Iterator[Finding]:
+    """Report the sides of a split. The alarm is raised once the sides consider each other dead, or
+    at once if an injected fault proves the split.
+    """
+    view, now, membership = assessment.view, assessment.now, assessment.membership
+    if mismatch := find_secret_mismatch(view, membership, now):
+        yield mismatch.alarm
+        return
+    if membership.sides:
+        yield _split_alarm(membership.group_members)
+    elif impact := unconnected_nodes_text(view, membership.observers):
+        yield Finding("unconnected", impact, nodes=membership.observers, subcode="no-peers")
+    elif notice := lone_node_secret_mismatch(view, now):
+        yield notice
+    if not assessment.is_split:
+        return
+    groups = tuple(side.nodes for side in assessment.sides)
+    if not _is_detected(membership):
+        if membership.split.is_injected:
+            yield _split_alarm(groups)
+        yield _undetected_split_finding(view, now, groups)
+        has_quorum = any(side.service != "no-quorum" for side in assessment.sides)
+        if assessment.architecture == "majority" and not has_quorum:
+            yield from split_service_findings(assessment)
+        return
+    yield split_sides_finding(view, now, groups)
+    if not assessment.is_external:
+        yield from split_service_findings(assessment)
+
+
+def _is_detected(membership: MemberViews) -> bool:
+    """Return whether one side has declared another dead. A lone node might not do the same."""
+    if membership.sides:
+        return True
+    for name, *others in membership.network_groups:
+        is_accused = not others and name in membership.suspicions
+        if is_accused and membership.majority_state(name) is MemberState.DEAD:
+            return True
+    return False
+
+
+def _split_alarm(sides: NodeGroups) -> Finding:
+    """Return an alarm that names the nodes outside the largest side, or all nodes in a tie."""
+    largest, *others = sorted(sides, key=len, reverse=True)
+    if len(largest) > len(others[0]):
+        minority = tuple(chain(*others))
+        impact = f"{joined(minority, len(minority))} cannot reach the other nodes"
+        return Finding("split", impact, nodes=minority, subcode="minority")
+    impact = f"the sides {' | '.join(map(' '.join, sides))} cannot reach each other"
+    return Finding("split", impact, nodes=tuple(chain(*sides)), subcode="even")
+
+
+def _split_began(view: ClusterView, now: int, groups: NodeGroups) -> int | None:
+    """Return the time of the earliest unresolved failure among the nodes of a split, if known."""
+    members = set(chain(*groups))
+    failures = [
+        each
+        for each in incident_accounts(view, now)
+        if not each.ended and (each.sides or each.subject in members)
+    ]
+    if not failures:
+        return None
+    # Nodes that are still unreachable take precedence over nodes that are rejoining.
+    first = min(failures, key=lambda each: (bool(each.stage("back").began), each.began))
+    if down_since_first_poll(view, first):
+        return None
+    return first.began
+
+
+def _undetected_split_finding(view: ClusterView, now: int, groups: NodeGroups) -> Finding:
+    text = short = split_sides_text(groups)
+    if began := _split_began(view, now, groups):
+        text += f" ({duration(now - began)})"
+    subcode = "split"
+    if member_agreement(view, now).split.is_injected:
+        subcode = "cut-off"
+    return info_finding("several-failed", text, short, subcode=subcode, nodes=chain(*groups))
+
+
+def split_sides_finding(view: ClusterView, now: int, groups: NodeGroups) -> Finding:
+    state = "is split"
+    if began := _split_began(view, now, groups):
+        state = f"has been split for {duration(now - began)}"
+    sides = " | ".join(join_spaced(group, 8) for group in groups)
+    if len(sides) > NAMED_MAX:  # Long names are counted, not abbreviated.
+        sides = " | ".join(join_spaced(group, 1) for group in groups)
+    short = split_sides_text(groups)
+    if len(short) > _SHORT_SPLIT_MAX:
+        short = f"The cluster is split into {len(groups)} sides"
+    detail = ""
+    if engine_info(view) is not None and sum(map(len, groups)) == len(view.nodes):
+        detail = "although every node responds to polls"
+    return info_finding(
+        "split-sides", f"The cluster {state}: {sides}", short, nodes=chain(*groups), detail=detail
+    )
+
+
+def split_service_findings(assessment: Assessment) -> Iterator[Finding]:
+    """State the effect on clients, with the reason why a side rejects requests."""
+    effect = client_effect(assessment)
+    rejecting = [side for side in assessment.sides if side.service != "writes"]
+    nodes = sorted_nodes(name for side in rejecting for name in side.nodes)
+    if rejecting and effect.fails:
+        subcode, reason = _reason_for_rejections(assessment, rejecting, nodes)
+        text = f"{effect.short}: {reason}"
+        yield info_finding("split-service", text, effect.short, subcode=subcode, nodes=nodes)
+    if assessment.architecture == "masterless":
+        if effect.writing and len(effect.writing) == len(effect.outcomes):
+            yield info_finding("split-service", effect.text, effect.short, subcode="all-write")
+        yield from _partial_read_findings(assessment)
+        yield info_finding("no-arbiter", "No side takes precedence over another")
+    for side in assessment.sides:
+        if side.service == "writes" and side.master is not None:
+            yield _side_master_finding(assessment, side, side.master)
+
+
+def _reason_for_rejections(
+    assessment: Assessment, sides: list[Side], nodes: tuple[NodeId, ...]
+) -> tuple[str, str]:
+    """Return the subcode and the reason for the sides that accept no writes."""
+    lacks_quorum = all(side.service == "no-quorum" for side in sides)
+    missing = f"a quorum of {assessment.write_quorum}" if lacks_quorum else "a master"
+    is_total = len(sides) == len(assessment.sides)
+    reason = (
+        f"no side has {missing}" if is_total else f"{with_verb(nodes, 'lacks', 'lack')} {missing}"
+    )
+    if assessment.architecture == "masterless":
+        return "no-quorum", reason
+    if is_total:
+        return "none-serves", reason
+    if assessment.architecture == "primary" and assessment.unreadable - assessment.started_empty:
+        return "workers-unreachable", f"{assessment.masters[0]} cannot reach all workers"
+    if assessment.has_fixed_master:
+        return "master-unreachable", reason
+    return "no-majority" if lacks_quorum else "no-master", reason
+
+
+def _partial_read_findings(assessment: Assessment) -> Iterator[Finding]:
+    """Report each side that accepts writes, but lacks the earlier data of some partitions."""
+    for side in assessment.sides:
+        missing = side.holders.count(())
+        if side.service == "writes" and missing:
+            text = f"{with_verb(side.nodes, 'has', 'have')} no replica of {counted(missing, 'partition')}"
+            yield info_finding("split-service", text, subcode="partial-reads", nodes=side.nodes)
+
+
+def _side_master_finding(assessment: Assessment, side: Side, master: NodeId) -> Finding:
+    led = [name for name in side.nodes if name != master]
+    text = f"{master} has no followers"
+    if led:
+        text = f"{master} leads {joined(led, 8)}"
+    return info_finding(
+        "master-leads", text + term_suffix(assessment.view, master), nodes=[master, *led]
+    )
+
+
+def check_split_remedies(assessment: Assessment) -> Iterator[Finding]:
+    """Report the steps that rejoin the nodes or the databases of an external system."""
+    view = assessment.view
+    if assessment.membership.sides:
+        for condition, action in reconnect_conditions_and_actions(view):
+            yield info_finding(
+                "remedy", f"{capitalized(condition)}: {action}", subcode="join-nodes"
+            )
+    for finding in diverged_data_findings(view):
+        text = f"{capitalized(JOIN_DATA)}: {finding.detail}"
+        yield info_finding("remedy", text, subcode="join-data", nodes=finding.nodes)

@@ -1,0 +1,30 @@
+"""Checks whether the members refuse a node because of its version."""
+
+from __future__ import annotations
+
+from cluster.client.failure_table import member_step
+from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.view.format import joined, with_verb
+from cluster.observe.wording.finding_text import uncapitalize
+from cluster.values.observer.findings import Finding
+from cluster.version import OLDEST_PEER_VERSION
+
+
+def check_versions(assessment: Assessment) -> list[Finding]:
+    """Return an alarm for the nodes that any live member refuses."""
+    names = sorted_nodes({name for node in assessment.live_nodes for name in node.refused_nodes})
+    if not names:
+        return []
+    version = f"a version before {OLDEST_PEER_VERSION}"
+    alarm = build_alarm(
+        "views-differ",
+        "old-version",
+        names,
+        impact=f"{joined(names)} cannot take part in the cluster",
+        cause=f"{with_verb(names, 'runs', 'run')} {version}",
+        next_step=uncapitalize(member_step("old-version", joined(names), [""]), ()).rstrip("."),
+        short_text=f"{with_verb(names, 'runs', 'run', SHORT_NAMES_MAX)} {version}",
+        short_step=f"upgrade {joined(names, SHORT_NAMES_MAX)}",
+    )
+    return [alarm]

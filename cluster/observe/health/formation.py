@@ -1,0 +1,21 @@
+"""Decides whether a new cluster is still forming, so that a fault would interrupt its start."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.config import SECOND
+from cluster.observe.health.cluster_state import cluster_state
+from cluster.observe.view.model import ClusterView
+
+FORMING_MAX_US: Final = 30 * SECOND
+"""Age from which a cluster counts as formed even if it isn't healthy."""
+
+
+def is_forming(view: ClusterView, now: int) -> bool:
+    """Return whether a young cluster isn't healthy yet, although it has had no fault."""
+    if view.incidents or view.casebook.lives.faults:
+        return False
+    starts = [node.started_at for node in view.nodes.values() if node.started_at]
+    is_young = now - min(starts, default=now) < FORMING_MAX_US
+    return is_young and cluster_state(view, now) != "HEALTHY"

@@ -1,0 +1,86 @@
+"""Converts a simulation's responses about keys to the values that the dashboard shows."""
+
+from __future__ import annotations
+
+import json
+
+from msgspec.structs import replace
+
+from cluster.observe.view.key_inspection import KeyCopy
+from cluster.observe.view.key_operation import KeyOperation, KeyOutcome, format_stored_value
+from cluster.protocol.messages import ReadResponse, Refusal, WriteResponse
+from cluster.protocol.records.typed_records import type_and_value
+from cluster.protocol.records.versions import Versions, live_siblings
+from cluster.runtime.http_api.routes_kv import replica_to_json
+from cluster.sim.interactive.manual_requests import ManualRequest, RequestResult
+from cluster.values.members import NodeId
+
+
+def to_request(request_id: int, operation: KeyOperation) -> ManualRequest:
+    """Return the request that performs a key operation in a simulation."""
+    key, value = operation.key.encode(), operation.value.encode()
+    request = ManualRequest(request_id, operation.kind, operation.node, key, value)
+    return replace(request, r=operation.r, w=operation.w, increments=operation.increments)
+
+
+def operation_from_result(result: RequestResult) -> KeyOperation:
+    """Return the key operation that a result ends, whether the user or a link started it."""
+    request = result.request
+    assert request is not None
+    key, value = request.key.decode(), request.value.decode()
+    operation = KeyOperation(request.kind, key, value, request.node, result.sent_at)
+    operation = replace(operation, r=request.r, w=request.w, increments=request.increments)
+    return with_result(operation, result)
+
+
+def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOperation:
+    """Return a copy of a key operation with its outcome filled in. `result` is None if the user
+    rewound the simulation during the request.
+    """
+    outcome: KeyOutcome
+    if result is None:
+        outcome = "unknown" if operation.kind == "put" else "failed"
+        return replace(operation, outcome=outcome, detail="the simulation was rewound")
+    writes = tuple(map(format_stored_value, result.open_writes))
+    operation = replace(
+        operation, overlapped=result.overlapped, open_writes=writes, step=result.step
+    )
+    match result.response:
+        case None:
+            outcome = "unknown" if result.write_sent else "failed"
+            return replace(operation, outcome=outcome, detail=f"{operation.node} did not respond")
+        case Refusal(detail=detail):
+            return replace(operation, outcome="failed", detail=detail)
+        case ReadResponse(versions, replicas):
+            values = _sibling_value_texts(versions)
+            outcome = "ok" if values else "absent"
+            return replace(operation, outcome=outcome, values=values, replicas=replicas)
+        case WriteResponse() as write if write.outcome == "ok":
+            return replace(
+                operation, outcome="ok", replicas=write.replicas, siblings=write.siblings
+            )
+        case WriteResponse() as write:
+            outcome = "unknown" if write.outcome == "maybe written" else "failed"
+            return replace(operation, outcome=outcome, detail=write.detail or "no quorum")
+
+
+def _sibling_value_texts(versions: Versions) -> tuple[str, ...]:
+    if (value := type_and_value(versions)) is not None:
+        return (format_stored_value(json.dumps(value[1], ensure_ascii=False).encode()),)
+    return tuple(format_stored_value(sibling.value or b"") for sibling in live_siblings(versions))
+
+
+def build_key_replicas(
+    nodes: tuple[NodeId, ...], stored: dict[NodeId, Versions], now: int
+) -> tuple[KeyCopy, ...]:
+    """Build the rows of the Keys tab, which show the versions of a key that each simulated node
+    stores.
+
+    The rows don't say which nodes own the key, because the tab reads that from the hash ring.
+    """
+    return tuple(
+        KeyCopy(name, now, replica_to_json(name, False, stored[name]))
+        if name in stored
+        else KeyCopy(name, 0, error="not running")
+        for name in nodes
+    )

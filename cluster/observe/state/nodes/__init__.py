@@ -1,0 +1,1 @@
+"""The state of each node, and what the nodes know about each other."""

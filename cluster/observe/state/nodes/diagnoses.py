@@ -1,0 +1,136 @@
+"""Decides the one condition of each masterless node, which `NodeState.diagnosis` carries.
+
+The verdict, the cards, the advice and `--without` all read it. It refines the node's `liveness`.
+"""
+
+from __future__ import annotations
+
+from statistics import median
+from typing import Final, Literal
+
+from cluster.config import MS, SECOND
+from cluster.observe.state.data.coverage import has_left, refuses_writes
+from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
+from cluster.observe.state.nodes.liveness import liveness
+from cluster.observe.state.system import engine_info, is_inspected
+from cluster.observe.view.memo import IdentityCache
+from cluster.observe.view.model import ClusterView, NodeView
+from cluster.protocol.node_problems import is_disk_hung
+from cluster.runtime.http_api.http_client import HANGS, REFUSES
+from cluster.values.members import MemberState, NodeId
+
+Diagnosis = Literal[
+    "", "stopped", "refused", "silent", "no-reply", "unread", "disk-error", "disk-hung", "drained",
+    "slow-process", "slow-disk", "slow-link", "returned-empty",
+]  # fmt: skip
+"""The condition of a node. If several apply, the first one counts.
+
+- `stopped`: the node's process is known to have ended or to be paused.
+- `refused`: the peers have lost the node, and its host or a firewall refuses connections.
+- `silent`: neither the peers nor the observer reach the node, which is stopped or cut off.
+- `no-reply`: the peers have lost the node, which accepts connections but doesn't respond.
+- `unread`: the peers reach the node, but the observer has no report from it.
+"""
+ABSENT: Final[tuple[Diagnosis, ...]] = ("refused", "silent", "no-reply")
+"""The conditions of a lost node that might still be running."""
+FAILED_DISK: Final[tuple[Diagnosis, ...]] = ("disk-error", "disk-hung")
+SLOW: Final[tuple[Diagnosis, ...]] = ("slow-process", "slow-disk", "slow-link")
+"""A slow process comes first, because it also delays its commits and its pings."""
+
+SLOW_US: Final = 50 * MS
+SLOW_FACTOR: Final = 4
+"""A delay is slow if it reaches both `SLOW_US` and this multiple of the peers' median. The
+comparison keeps a busy machine, which delays all nodes alike, from making every node slow.
+"""
+RETURNED_EMPTY_US: Final = 3_600_000_000
+"""Microseconds after its start for which a node counts as having returned without its data."""
+REPROBE_US: Final = 6 * SECOND
+"""Microseconds after a node's return within which a dashboard probes its HTTP API again."""
+_DIAGNOSES: Final = IdentityCache[dict[NodeId, Diagnosis]](8)
+
+
+def diagnose_nodes(view: ClusterView, now: int) -> dict[NodeId, Diagnosis]:
+    """Return each node's condition. An external system has none. Don't modify the cached result."""
+    return _DIAGNOSES.get(view, now, lambda: _diagnose_nodes(view, now))
+
+
+def _diagnose_nodes(view: ClusterView, now: int) -> dict[NodeId, Diagnosis]:
+    if engine_info(view) is not None:
+        return dict.fromkeys(view.nodes, "")
+    membership = member_agreement(view, now)
+    diagnoses: dict[NodeId, Diagnosis] = {}
+    for name, node in view.nodes.items():
+        match liveness(view, name, now):
+            case "running":
+                diagnoses[name] = _diagnose_report(view, node, now)
+            case "stopped":
+                diagnoses[name] = "stopped"
+            case "unread":
+                diagnoses[name] = _diagnose_absence(view, node, membership)
+    return diagnoses
+
+
+def _diagnose_absence(view: ClusterView, node: NodeView, membership: MemberViews) -> Diagnosis:
+    state = membership.majority_state(node.name)
+    if state is MemberState.ALIVE:
+        return "unread"
+    if state is None or has_left(node, membership) or not is_inspected(view):
+        return ""
+    if node.window_fails == HANGS:
+        return "no-reply"
+    return "refused" if node.window_fails == REFUSES else "silent"
+
+
+def _diagnose_report(view: ClusterView, node: NodeView, now: int) -> Diagnosis:
+    if refuses_writes(node, now):
+        return "disk-error"
+    if is_disk_hung(node.recent):
+        return "disk-hung"
+    if node.drain is not None:
+        return "drained"
+    for kind in SLOW:
+        if compare_delay(view, now, node, kind) is not None:
+            return kind
+    if node.returned_empty and now - node.started_at < RETURNED_EMPTY_US and is_inspected(view):
+        return "returned-empty"
+    return ""
+
+
+def compare_delay(
+    view: ClusterView, now: int, node: NodeView, kind: Diagnosis
+) -> tuple[int, int] | None:
+    """Return a node's delay and the median of its peers, or None if the node isn't slow.
+
+    The latency of requests would blame the wrong nodes, because a coordinator waits for the slow
+    replica. Each node therefore measures its own timers, commits and pings.
+    """
+    own_us = _delay_us(node, kind) or 0
+    if own_us < SLOW_US:
+        return None
+    peers = (
+        view.nodes[name] for name in member_agreement(view, now).observers if name != node.name
+    )
+    delays_us = [us for peer in peers if (us := _delay_us(peer, kind)) is not None]
+    if not delays_us or own_us < SLOW_FACTOR * median(delays_us):
+        return None
+    return own_us, round(median(delays_us))
+
+
+def _delay_us(node: NodeView, kind: Diagnosis) -> int | None:
+    if kind == "slow-process":
+        return node.recent.median_lag_us
+    if kind == "slow-disk":
+        return node.recent.median_commit_us
+    return node.recent.shortest_round_trip_us
+
+
+def has_failing_api(view: ClusterView, name: NodeId) -> bool:
+    """Return whether the latest probe of a node's HTTP API failed. A probe from before the node's
+    return doesn't count until the observer has had time to repeat it.
+    """
+    node = view.nodes[name]
+    if not node.window_fails or not node.api_probed_at:
+        return bool(node.window_fails)
+    returns = (each.stage("back").began for each in view.incidents if name in each.subjects)
+    returned_at = min((at for at in returns if at > node.api_probed_at - SECOND), default=0)
+    return returned_at < view.at - REPROBE_US

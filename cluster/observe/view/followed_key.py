@@ -1,0 +1,137 @@
+"""The followed key, and what each node was last seen to store for it.
+
+`cluster.observe.details.key_copies` compares these observations for display.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from msgspec import Struct
+
+from cluster.facts.node import OperationFinished
+from cluster.values.members import NodeId
+from cluster.values.replicas import Context, ReplicaJson, SiblingJson
+
+
+class ObservedCopy(Struct, frozen=True, gc=False):
+    """The latest observation of one node's storage."""
+
+    held: ReplicaJson | None = None
+    """The node's record of the key, or None if the node has never responded."""
+    changed_at: int = 0
+    """The time at which the node was first seen with these versions."""
+    responds: bool = True
+    """False if the latest query failed, so that `held` is only the last known record."""
+    wiped: bool = False
+    """Whether the node's disk was erased, and the node hasn't received the key since."""
+    caught_up_at: int = 0
+    """The time at which the node received these versions, if other nodes had them well before."""
+    history: Context = {}
+    """The writes that led to the record, as a version vector. This is the record's own context,
+    except that a master's records name only their last write, so the earlier ones are remembered.
+    """
+    dropped: ReplicaJson | None = None
+    """The node's previous record, if a master replaced it with one that doesn't descend from it."""
+    stayed_outdated: bool = False
+    """Whether the node was seen with these versions again, after another node had a further one."""
+
+
+class TracedWrite(Struct, frozen=True, gc=False):
+    """A client's write of the followed key, as the node that received it reported it."""
+
+    node: NodeId
+    number: int
+    """The number of the operation on that node."""
+    began: int
+    result: OperationFinished | None = None
+    """The response to the client, or None if there has been none."""
+    is_requested: bool = False
+    """Whether the client requested the trace, as the dashboard does. A workload's traces are sampled."""
+
+
+class SeenRecord(Struct, frozen=True, gc=False):
+    """A state of the followed key that some node was seen to store."""
+
+    at: int
+    """The time at which the state was first seen."""
+    context: Context
+    siblings: tuple[SiblingJson, ...]
+
+
+class Fork(Struct, frozen=True, gc=False):
+    """Concurrent versions of the followed key. A record that wasn't observed is None."""
+
+    branches: tuple[SeenRecord, ...]
+    """For each concurrent version, a record that has only that version."""
+    ancestor: SeenRecord | None = None
+    """The record that has exactly the writes that all branches share."""
+    merged: SeenRecord | None = None
+    """The record that has all branches as siblings."""
+    successor: SeenRecord | None = None
+    """The first record in which one later version has replaced all branches."""
+
+    @property
+    def records(self) -> tuple[SeenRecord, ...]:
+        return tuple(filter(None, (self.ancestor, *self.branches, self.merged, self.successor)))
+
+
+class EarlierKey(Struct, frozen=True, gc=False):
+    """The demo's own writes of the previously followed key, which identify its saved values if it is
+    followed again. A user's values are never kept in this way.
+    """
+
+    key: str = ""
+    writes: tuple[TracedWrite, ...] = ()
+    versions: tuple[SiblingJson, ...] = ()
+
+
+class FollowedKey(Struct, frozen=True, gc=False):
+    """The one key whose stored values are observed. `FollowedKey()` means that there is none."""
+
+    key: str = ""
+    copies: dict[NodeId, ObservedCopy] = {}
+    since: int = 0
+    """The time at which the observation of this key began."""
+    replaces: str = ""
+    """The earlier key, if the demo switched because a fault missed all replicas of that key."""
+    was_stored: bool = False
+    """Whether a node has been seen with a value, and no node with a tombstone since."""
+    written_at: int = 0
+    """The start of the latest traced write of the key, or 0 if there was none."""
+    writes: tuple[TracedWrite, ...] = ()
+    """The latest traced writes, oldest first."""
+    versions: tuple[SiblingJson, ...] = ()
+    """The latest versions that any node was seen to store, in the order of their appearance."""
+    records: tuple[SeenRecord, ...] = ()
+    """The latest distinct records of a masterless cluster, oldest first."""
+    fork: Fork | None = None
+    """The latest conflict, if each of its versions was observed with its own vector."""
+    earlier: EarlierKey | None = None
+
+
+def includes(history: Context, other: Context) -> bool:
+    """Return whether one version vector contains every write of another."""
+    return all(history.get(actor, 0) >= count for actor, count in other.items())
+
+
+def lacks_write(record: ReplicaJson, others: Iterable[ReplicaJson]) -> bool:
+    """Return whether another record has a write that this one lacks. The nodes remove a tombstone
+    one after another, so an empty record lacks nothing that has been deleted.
+    """
+    for other in others:
+        has_value = any(sibling.kind != "deleted" for sibling in other.siblings)
+        if (has_value or record.siblings) and not includes(record.context, other.context):
+            return True
+    return False
+
+
+def shared_writes(contexts: Sequence[Context]) -> Context:
+    """Return the largest version vector that each of the given vectors contains."""
+    lowest = {actor: min(each.get(actor, 0) for each in contexts) for actor in contexts[0]}
+    return {actor: count for actor, count in lowest.items() if count}
+
+
+def key_switch_text(key: str, replaces: str) -> str:
+    """Explain why the demo follows `key` instead of its earlier key."""
+    return f"Now following {key}, because this fault doesn't affect {replaces}."

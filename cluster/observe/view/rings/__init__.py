@@ -1,0 +1,1 @@
+"""The hash functions and the ranges of the rings of external systems."""

@@ -1,0 +1,103 @@
+"""Writes the commands in advice, so that an operator can paste them into a shell.
+
+A command has a node's announced address, and never the address that the user typed, which can contain
+credentials. It has `ADDRESS` instead if the right node isn't known, or if that address might lead to
+another machine or another cluster.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.data.coverage import has_left
+from cluster.observe.state.nodes.agreement import member_agreement
+from cluster.observe.state.nodes.stability import unstable_nodes
+from cluster.observe.view.model import ClusterView
+from cluster.observe.view.names import PROGRAM
+from cluster.observe.view.request_failures import observed_failures
+from cluster.observe.view.shell_words import shell_command
+from cluster.values.members import UNKNOWN_ADDRESS, NodeId
+
+PLACEHOLDER: Final = "ADDRESS"
+
+
+def _quoted_command(program: str, *words: str, operands: Sequence[str] = ()) -> str:
+    """Return a command in backticks. The `operands` come last, and can start with a hyphen."""
+    if any(operand.startswith("-") for operand in operands):
+        words = (*words, "--")
+    return f"`{shell_command(program, [*words, *operands])}`"
+
+
+def own_command(*words: str, operands: Sequence[str] = ()) -> str:
+    """Return a command of this program, under the name that the user has typed."""
+    return _quoted_command(PROGRAM, *words, operands=operands)
+
+
+def address_of(view: ClusterView, name: NodeId) -> str:
+    """Return the argument with which a command reaches a node."""
+    address = view.nodes[name].window
+    if view.access == "indirect" or address in ("", UNKNOWN_ADDRESS):
+        return PLACEHOLDER
+    for certificate in view.observed.certificates:
+        if certificate.node == name and certificate.hostname:
+            address = f"{certificate.hostname}:{address.rpartition(':')[2]}"
+    return f"https://{address}" if view.access == "https" else address
+
+
+def any_address(view: ClusterView, now: int) -> str:
+    """Return the address for a command that only reads the cluster."""
+    return _steadiest_address(view, now, member_agreement(view, now).observers)
+
+
+def majority_address(assessment: Assessment) -> str:
+    """Return the address for a command that gives up data. Most members must have reported from one
+    side, because the members that a minority has lost might be the working cluster.
+    """
+    view, membership = assessment.view, assessment.membership
+    if any(node.other_clusters for node in assessment.live_nodes):
+        return PLACEHOLDER
+    members = [node for node in view.nodes.values() if not has_left(node, membership)]
+    for side in assessment.sides:
+        reporting = [name for name in side.nodes if name in membership.observers]
+        if 2 * len(reporting) > len(members) and not side.is_new_cluster:
+            return _steadiest_address(view, assessment.now, reporting)
+    return PLACEHOLDER
+
+
+def accept_loss_command(assessment: Assessment) -> str:
+    """Return the command with which an operator gives up data that no node can supply."""
+    return own_command("forget", "--accept-loss", "--at", majority_address(assessment))
+
+
+def resume_command(view: ClusterView, names: Sequence[NodeId]) -> str:
+    """Return the command that resumes paused nodes. It has their process IDs only if the user's `up`
+    runs them, because any other node might be on another machine.
+    """
+    pids = [view.nodes[name].pid if name in view.restart_commands else 0 for name in names]
+    return _quoted_command("kill", "-CONT", *map(str, pids)) if all(pids) else "kill -CONT"
+
+
+def _steadiest_address(view: ClusterView, now: int, names: Sequence[NodeId]) -> str:
+    if not names:
+        return PLACEHOLDER
+    unsteady = set(observed_failures(view.observed))
+    unsteady.update(unstable_nodes(view, now))
+    name = min(names, key=lambda each: each in unsteady or bool(view.nodes[each].window_fails))
+    return address_of(view, name)
+
+
+def gossip_ports_text(view: ClusterView, names: Sequence[NodeId]) -> str:
+    """Name the ports at which nodes receive their peers' packets, as in "gossip port 7400"."""
+    addresses = (view.nodes[name].gossip for name in names if name in view.nodes)
+    ports = sorted({address.rpartition(":")[2] for address in addresses if address})
+    if len(ports) > 1:
+        return f"gossip ports {', '.join(ports)}"
+    return f"gossip port {ports[0]}" if ports else "the gossip port"
+
+
+def ping_command(view: ClusterView, name: NodeId, seconds: int) -> str:
+    """Return the command that tests the path to a node's host for some time."""
+    host = view.nodes[name].gossip.rpartition(":")[0].strip("[]")
+    return _quoted_command("ping", "-c", str(seconds), operands=[host or "HOST"])

@@ -1,0 +1,39 @@
+"""Decides which absent members might have keys that no running node has.
+
+Up to version 0.15, a node could leave without handing over its data. Such a member is no longer on the
+ring, so the ring alone can't show that its data is missing.
+"""
+
+from __future__ import annotations
+
+from cluster.protocol.membership.membership import Membership
+from cluster.values.members import LEFT, NodeId
+
+
+def possible_holders(members: Membership) -> list[NodeId]:
+    """Return the other members that might store keys, whether or not they are on the ring."""
+    claims = members.all_records()
+    return [claim.name for claim in claims if claim.might_store_keys and claim.name != members.me]
+
+
+def absent_holders(members: Membership) -> list[NodeId]:
+    """Return the possible holders that aren't known to be running.
+
+    A saved record calls a member alive until a probe fails. That is no evidence for a member outside
+    the ring, because no request would notice its absence.
+    """
+    absent: list[NodeId] = []
+    for name in possible_holders(members):
+        is_verified = members.claims[name].on_ring or name in members.last_heard
+        if not (members.is_alive(name) and is_verified):
+            absent.append(name)
+    return absent
+
+
+def stopped_keepers(members: Membership) -> list[NodeId]:
+    """Return the absent members if one of them is off the ring with its data, because it stopped
+    during a drain or left under an earlier release. The ring shows all other absences.
+    """
+    absent = absent_holders(members)
+    claims = (members.claims[name] for name in absent)
+    return absent if any(claim.draining or claim.state is LEFT for claim in claims) else []

@@ -1,0 +1,122 @@
+"""Keeps empty nodes from serving as a new cluster while the nodes with data are stopped.
+
+A `masterless` node with an empty data directory serves and stores nothing until one of these holds:
+
+- A peer that has stored a key has sent its member list.
+- Every address in `--join` and every known member has responded, so no disk has any data.
+
+A node without `--join` founds a cluster, and doesn't wait. A node that has left starts with an empty
+directory, and waits for the members that it remembers. The wait is on disk, so a restart doesn't end it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from cluster.protocol.effects import PutMeta, Records
+from cluster.protocol.membership.absences import absent_holders, possible_holders, stopped_keepers
+from cluster.protocol.membership.membership import Membership
+from cluster.protocol.messages import PushPull, Refusal
+from cluster.protocol.outbox import Outbox
+from cluster.values.members import Address, NodeId
+
+_WAITING_KEY: Final = "joining"
+"""Metadata key that is set during the wait."""
+BEGIN_WAIT: Final = PutMeta(_WAITING_KEY, b"1")
+NAMES_MAX: Final = 16
+"""Maximum number of awaited nodes that a message names."""
+
+
+class Admission:
+    """The wait of an empty node for its cluster."""
+
+    def __init__(self, out: Outbox, members: Membership) -> None:
+        self._out = out
+        self._members = members
+        self._responded: set[NodeId] = {out.name}
+        self.unresolved_seeds: tuple[str, ...] = ()
+        """The seeds whose host names have no address. They haven't responded either."""
+        self.seeds: Callable[[], dict[Address, NodeId | None]] = dict
+        """Callback that returns each seed with the member at that address."""
+        self.on_admitted: Callable[[], None] = lambda: None
+        """Callback for the end of the wait."""
+
+    def boot(self, records: Records, *, is_new_disk: bool) -> None:
+        """Begin or resume the wait of a node that has never stored a key."""
+        if self._out.config.architecture.kind != "masterless":
+            return
+        self._members.is_waiting = bool(records.meta(_WAITING_KEY))
+        if is_new_disk and self._members.started_to_join and not self._members.is_waiting:
+            self._members.is_waiting = True
+            self._out.persist((BEGIN_WAIT,))
+        if self._members.is_waiting:
+            self._schedule_tick()
+
+    def on_push_pull(self, view: PushPull, sender: NodeId) -> None:
+        """Count a peer whose member list has been merged."""
+        claim = self._members.claims.get(sender)
+        if not self._members.is_waiting or claim is None:
+            return
+        self._responded.add(sender)
+        # A node of version 0.15 that has left still reports data, and waits with this flag.
+        if (view.has_data and not claim.draining) or self._has_everyone_responded():
+            self._admit()
+
+    def tick(self) -> None:
+        """Ask the running members again, because one of them might have stored a key since."""
+        members = self._members
+        if not members.is_waiting:
+            return
+        if self._has_everyone_responded():
+            self._admit()
+            return
+        self._schedule_tick()
+        for name in filter(members.is_alive, possible_holders(members)):
+            members.send_push_pull(name)
+
+    def _schedule_tick(self) -> None:
+        period_us = self._out.config.membership.reconnect_period_us
+        self._out.set_timer(("admission",), self._out.now + period_us)
+
+    def _has_everyone_responded(self) -> bool:
+        return not (self._members.is_joining or self._awaited())
+
+    def _awaited(self) -> list[str]:
+        """Describe each member and each seed that hasn't responded."""
+        members = self._members
+        silent = (name for name in possible_holders(members) if name not in self._responded)
+        return [
+            *(f"{name} at {members.address(name)}" for name in silent),
+            *(address for address, name in self.seeds().items() if name is None),
+            *self.unresolved_seeds,
+        ]
+
+    def _admit(self) -> None:
+        self._members.is_waiting = False
+        self._out.persist((PutMeta(_WAITING_KEY, b""),))
+        self.on_admitted()
+
+    def awaited_members(self) -> tuple[NodeId, ...]:
+        """Return the absent members that might have the only copies of keys."""
+        if self._out.config.architecture.kind != "masterless":
+            return ()
+        if self._members.is_waiting:
+            return tuple(absent_holders(self._members))
+        return tuple(stopped_keepers(self._members))
+
+    def describe_wait(self) -> str:
+        """Return the reason why this node serves no requests, or an empty string."""
+        if not self._members.is_waiting:
+            return ""
+        awaited = self._awaited()
+        names = ", ".join(awaited[:NAMES_MAX]) or "its peers"
+        if len(awaited) > NAMES_MAX:
+            names += f" and {len(awaited) - NAMES_MAX} more"
+        return f"it has no data, and is waiting for {names}, which might have the cluster's keys"
+
+    def refusal(self) -> Refusal:
+        """Return the response to a client's request during the wait."""
+        reason = f"{self._out.name} is out of service, because {self.describe_wait()}"
+        advice = "Start those nodes, or correct --join"
+        return Refusal(503, "rejoining", f"not applied: {reason}. {advice}")

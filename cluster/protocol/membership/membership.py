@@ -1,0 +1,774 @@
+"""A node's view of the cluster's members, and the gossip that spreads changes to it.
+
+The protocol is SWIM (Das, Gupta, Motivala 2002), with these rules:
+
+- Every update about another member goes through `_apply_update`.
+- Only a suspected node raises its own incarnation.
+- A "dead" state that arrives in a push/pull is downgraded to "suspect", as in memberlist, so that a
+  stale peer can't declare a live node dead.
+- A closed or refused connection is never enough to declare a node dead.
+- A dead member keeps its partitions, so that a short outage moves no data. A member leaves the ring
+  when it leaves gracefully, when a node that sees a majority removes it, or when an operator
+  declares it permanently lost (`forget`).
+
+The `probe` module selects the members to probe, and `suspicion` computes suspicion timeouts.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Final, Literal
+
+from msgspec.structs import replace
+
+from cluster.config import EPOCH_AHEAD_MS_MAX, MS, NEVER_US, SECOND, STOP_MAX_US, MembershipConfig
+from cluster.facts.node import MemberChanged, SuspicionRefuted, UpdateSource
+from cluster.protocol.membership.disks import DiskCommitCounts, ReplacedDisks
+from cluster.protocol.membership.founders import FoundingVoters
+from cluster.protocol.membership.gossip_queue import GossipQueue
+from cluster.protocol.membership.member_table import MemberTable
+from cluster.protocol.membership.moves import NO_DOUBTS, MovedMembers, SenderEvidence
+from cluster.protocol.membership.option_votes import OptionVotes
+from cluster.protocol.membership.other_clusters import OtherClusters
+from cluster.protocol.membership.restarts import RestartCounter
+from cluster.protocol.membership.suspicion import FlapCounter, LocalHealth, Suspicions
+from cluster.protocol.membership.vouchers import Vouchers
+from cluster.protocol.messages import Message
+from cluster.protocol.outbox import Outbox
+from cluster.values.link_evidence import LinkEvidence
+from cluster.values.members import (
+    ALIVE,
+    NAME_PATTERN,
+    NOBODY,
+    SUSPECT,
+    Address,
+    Claim,
+    MemberState,
+    NodeId,
+)
+from cluster.values.snapshot import KnownMember
+
+MEMBERS_MAX = 4_096
+"""Maximum number of members that a node tracks, including dead and departed ones. At the limit, a
+new member replaces one that left after draining.
+"""
+LEFT_RETENTION_US = 60 * SECOND
+"""Minimum time that a drained member is remembered after it leaves, in microseconds. It gives the
+departure time to reach every node.
+"""
+FORGOTTEN_MAX = 1_024
+"""Maximum number of permanently lost members that a node remembers. Older ones are discarded. Their
+disks would then be accepted as new members, so an operator must keep them from restarting.
+"""
+OUT_OF_DATE: Final = "this data directory is out of date"
+"""Part of the error message for a node whose data directory is outdated."""
+
+
+def _advice_for_copy(original: Claim) -> str:
+    return (
+        f"{original.name} is still running at {original.gossip}. To move it, stop that "
+        "process first, and then use its data directory"
+    )
+
+
+class Membership:
+    """One node's view of the state of every member."""
+
+    is_waiting: bool = False
+    """Whether this node is empty, and must not serve yet (`cluster.protocol.membership.admission`)."""
+    stopping: bool = False
+    """Whether this process has announced that it is stopping (`cluster.protocol.store.stop`)."""
+    returned_empty: bool = False
+    """Whether a peer remembers an earlier disk of this member, which had not left."""
+
+    def __init__(
+        self,
+        out: Outbox,
+        config: MembershipConfig,
+        gossip_address: Address,
+        http_address: Address,
+        http_hostname: str = "",
+    ) -> None:
+        self._out, self._config = out, config
+        self.me = out.name
+        self.leaving = False
+        self.started_to_join = False
+        """Whether this node's seeds might include another node."""
+        self.rumours = GossipQueue(config.retransmit_mult)
+        self.roster = MemberTable(
+            Claim(
+                name=out.name,
+                epoch=out.epoch,
+                incarnation=0,
+                state=MemberState.ALIVE,
+                gossip=gossip_address,
+                http_address=http_address,
+                http_hostname=http_hostname,
+            )
+        )
+        self.claims = self.roster.claims
+        """The newest membership record of each member. Callers must not modify the dictionary."""
+        self.health = LocalHealth(out, config)
+        self.suspicions = Suspicions(out, config, self.roster)
+        self._flaps = FlapCounter(out, config)
+        self.restarts = RestartCounter()
+        self.links = LinkEvidence()
+        self.replaced = ReplacedDisks()
+        self.disks = DiskCommitCounts()
+        self.moves = MovedMembers(out, self.claims, self.suspicions)
+        self.founders = FoundingVoters(out)
+        self.other_clusters = OtherClusters(out, self.roster)
+        self.options = OptionVotes(self.roster, out)
+        self.vouchers = Vouchers(self.roster, self.options)
+        self.since: dict[NodeId, int] = {out.name: 0}
+        self.last_heard: dict[NodeId, int] = {}
+        self.seen_alive: set[NodeId] = set()
+        """Members that this process has known to be running, from their own packets or from a peer.
+        A record that any node has restored from its disk doesn't count.
+        """
+        self._round_trips: dict[NodeId, int] = {}
+        self._current_sender = (NOBODY, 0)
+        """Name and boot epoch of the sender of the packet that is being processed."""
+        self._unconfirmed_epochs: dict[NodeId, int] = {}
+        """For each member, a boot epoch far in the future that has been received only once."""
+        self._last_removal = (0, 0, 0)
+        """Sort key of the latest membership update that removed this node from the ring. It
+        prevents handling that update twice.
+        """
+        self.on_ring_changed: Callable[[], None] = lambda: None
+        """Callback for when the set of ring members may have changed."""
+        self.on_alive: Callable[[NodeId], None] = lambda _name: None
+        """Callback for when a member joins, recovers or restarts."""
+        self.on_updated: Callable[[Claim, Claim | None], None] = lambda _claim, _old: None
+        """Callback that receives the new and the previous membership record of another member."""
+        self.on_removed: Callable[[], None] = lambda: None
+        """Callback for when this node learns that it was removed from the ring."""
+        self.on_earlier_disk: Callable[[int], None] = lambda _disk: None
+        """Callback that receives an earlier `Claim.disk` of this node that a peer remembers."""
+        self.on_forgotten: Callable[[], None] = lambda: None
+        """Callback for when a member is declared permanently lost."""
+        self.on_accused: Callable[[NodeId], None] = lambda _peer: None
+        """Callback that receives the name of a peer that sent an incorrect or outdated membership
+        record for this node.
+        """
+        self.send_push_pull: Callable[[NodeId], None] = lambda _name: None
+        """Callback that sends a push/pull to a member."""
+
+    # --- queries ------------------------------------------------------------------------------
+
+    @property
+    def own_claim(self) -> Claim:
+        """This node's own membership record."""
+        return self.claims[self.me]
+
+    @property
+    def version(self) -> int:
+        """A counter that increases with every membership change, for invalidating cached results."""
+        return self.roster.version
+
+    @property
+    def is_joining(self) -> bool:
+        """Whether this node was started to join a cluster, and hasn't found another member yet."""
+        return self.started_to_join and len(self.claims) == 1
+
+    def state(self, name: NodeId) -> MemberState | None:
+        """Return the state of a member, or None if the member is unknown."""
+        claim = self.claims.get(name)
+        return claim.state if claim is not None else None
+
+    def is_alive(self, name: NodeId) -> bool:
+        """Return whether a member is marked as alive. A suspect doesn't count as alive."""
+        claim = self.claims.get(name)
+        return claim is not None and claim.state is ALIVE
+
+    def is_alive_or_suspect(self, name: NodeId) -> bool:
+        """Return whether a member is worth contacting. A suspect might still respond."""
+        claim = self.claims.get(name)
+        return claim is not None and claim.state <= SUSPECT
+
+    def peers(self, worst_state: MemberState) -> tuple[NodeId, ...]:
+        """Return the sorted names of the other members, filtered by state.
+
+        `worst_state` is the least healthy state to include. For example, `SUSPECT` selects the alive and
+        the suspected members.
+        """
+        return self.roster.peers(worst_state)
+
+    def ring_members(self) -> tuple[NodeId, ...]:
+        """Return the sorted names of the members that haven't left, been removed or drained."""
+        return self.roster.ring_members()
+
+    def removed_members(self) -> tuple[NodeId, ...]:
+        """Return the sorted names of the members that were removed from the ring and may still
+        return.
+        """
+        removed = (c.name for c in self.claims.values() if c.state is MemberState.REMOVED)
+        return tuple(sorted(removed))
+
+    def unverified_members(self) -> tuple[NodeId, ...]:
+        """Return the sorted names of the members that are alive only according to a saved record."""
+        return tuple(name for name in self.peers(ALIVE) if name not in self.seen_alive)
+
+    def address(self, name: NodeId) -> Address:
+        return self.claims[name].gossip
+
+    def send(
+        self, to: NodeId, body: Message, *, traced: bool | None = None, key: bytes = b""
+    ) -> None:
+        """Send a message over a stream to a known member (see `Outbox.send`)."""
+        self._out.send(to, self.claims[to].gossip, "stream", body, traced=traced, key=key)
+
+    def name_by_address(self, address: Address) -> NodeId | None:
+        """Return the name of the member with this gossip address, or None if there is none."""
+        return self.roster.name_by_address(address)
+
+    def digest(self) -> str:
+        """Return a short hash of all membership records. Nodes with the same view have the same
+        digest.
+        """
+        return self.roster.digest()
+
+    def known_members(self) -> tuple[KnownMember, ...]:
+        """Return the state of every known member, for a snapshot."""
+        return tuple(
+            KnownMember(c, self.since.get(c.name, 0), self.last_heard.get(c.name, 0))
+            for c in self.roster.all_records()
+        )
+
+    def all_records(self) -> tuple[Claim, ...]:
+        return self.roster.all_records()
+
+    def record_round_trip(self, name: NodeId, took_us: int) -> None:
+        """Record the round-trip time of a direct ping to a member."""
+        self._round_trips[name] = took_us
+
+    def take_round_trips_us(self) -> dict[NodeId, int]:
+        """Return and clear the round-trip times that were recorded since the previous call."""
+        round_trips, self._round_trips = self._round_trips, {}
+        return round_trips
+
+    # --- incoming claims ----------------------------------------------------------------------
+
+    def record_contact(self, name: NodeId, boot_epoch: int) -> None:
+        """Record that a packet arrived directly from a member. `boot_epoch` identifies the boot of the
+        sender's process.
+        """
+        self._current_sender = name, boot_epoch
+        claim = self.claims.get(name)
+        if claim is not None and claim.epoch == boot_epoch:
+            self.last_heard[name] = self._out.now
+            self.seen_alive.add(name)
+            if self.suspicions.refused_at:
+                self.suspicions.clear_refused_connection(name)
+
+    def record_disk_commit_count(self, name: NodeId, commits: int) -> None:
+        """Record how many disk commits a member has made, as reported in the packet that is being
+        handled.
+        """
+        claim = self.claims.get(name)
+        if commits and claim is not None and claim.epoch == self._current_sender[1]:
+            self.disks.record_commits(claim, commits)
+
+    def apply_peer_update(
+        self,
+        claim: Claim,
+        via: UpdateSource,
+        sender: NodeId,
+        evidence: SenderEvidence = NO_DOUBTS,
+        *,
+        is_verified: bool = True,
+    ) -> None:
+        """Apply a membership update from a peer if it is plausible and newer than the stored
+        record. `evidence` matters only if the update announces a new process of the sender.
+        `is_verified` is false if the member is one of the sender's `unverified_members`.
+        """
+        old = self.claims.get(claim.name)
+        self._merge_peer_update(claim, via, sender, evidence)
+        stored = self.claims.get(claim.name)
+        if stored is None or claim.state is not ALIVE or claim.name == self.me:
+            return
+        if not is_verified:
+            if stored is not old:
+                self.rumours.discard(claim.name)  # Its recipients would take gossip as evidence.
+        elif claim.name not in self.seen_alive and stored.precedence_key == claim.precedence_key:
+            self.seen_alive.add(claim.name)
+
+    def _merge_peer_update(
+        self, claim: Claim, via: UpdateSource, sender: NodeId, evidence: SenderEvidence
+    ) -> None:
+        old = self.claims.get(claim.name)
+        if claim.name == self.me != sender and claim.epoch == self._out.epoch:
+            self.moves.is_admitted = self._out.counts_commits = True
+        if old is claim or (old == claim and claim.state is ALIVE):
+            return  # Most claims in a push/pull are unchanged.
+        if claim.name == self.me:
+            self._on_update_about_self(claim, via, sender)
+        elif old is None:
+            self._add_member(claim, via, sender)
+        else:
+            if via == "pushpull" and claim.state is MemberState.DEAD:
+                claim = self._downgrade_to_suspect(claim)
+            order, known = claim.precedence_key, old.precedence_key
+            # A record that was saved before a restart can still name a replaced disk.
+            if order > known or (order == known and claim.disk > old.disk):
+                epoch_ok = claim.epoch == old.epoch or self._is_boot_epoch_plausible(claim)
+                if not epoch_ok or not self._may_replace_record(claim, old):
+                    return
+                if claim.name != sender or not self.moves.withholds(claim, old, evidence):
+                    self._apply_update(claim, via, sender)
+            elif order == known and claim.state is SUSPECT and claim.accuser:
+                self._confirm_suspicion(claim)
+
+    def _add_member(self, claim: Claim, via: UpdateSource, source: NodeId) -> None:
+        if not re.match(NAME_PATTERN, claim.name) or not self._is_boot_epoch_plausible(claim):
+            return
+        if len(self.claims) >= MEMBERS_MAX and not self._try_free_member_slot(claim):
+            return
+        if claim.is_forcibly_removed:
+            later = [
+                c for c in self.claims.values() if c.is_forcibly_removed and c.epoch >= claim.epoch
+            ]
+            if len(later) >= FORGOTTEN_MAX:
+                return  # The claim is no newer than the lost members that were already discarded.
+        if via == "pushpull" and claim.state is MemberState.DEAD:
+            claim = self._downgrade_to_suspect(claim)
+        self._apply_update(claim, via, source)
+
+    def _downgrade_to_suspect(self, dead: Claim) -> Claim:
+        """Return the record to store for a member that a peer's member list calls dead."""
+        if dead.has_stopped:
+            return dead  # The member has said so itself.
+        suspect = replace(dead, state=SUSPECT)
+        self.suspicions.reported_dead[dead.name] = suspect.precedence_key
+        return suspect
+
+    def _try_free_member_slot(self, newcomer: Claim) -> bool:
+        """Try to make space in the member table for a new member, and return whether that
+        succeeded.
+
+        Only a member that has left after transferring its data can be discarded. The member that
+        left first is chosen.
+        """
+        if newcomer.state is MemberState.LEFT:
+            return False
+        left = [
+            (self.since.get(name, 0), name)
+            for name, claim in self.claims.items()
+            if claim.state is MemberState.LEFT and claim.draining and not claim.is_forcibly_removed
+        ]
+        since, name = min(left, default=(self._out.now, self.me))
+        if name == self.me or self._out.now - since < LEFT_RETENTION_US:
+            return False
+        self._remove_member(name)
+        return True
+
+    def _is_boot_epoch_plausible(self, member: Claim) -> bool:
+        """Return whether the boot epoch (process start time) in a membership update is plausible.
+
+        An epoch far in the future results from a corrupt packet or a wrong clock on either node.
+        Corruption is unlikely to repeat, so such an epoch is accepted once it has been seen twice.
+        If the member's own packet has the epoch in both its envelope and the update, that counts as
+        twice.
+        """
+        if member.epoch <= self._out.now // MS + EPOCH_AHEAD_MS_MAX:
+            return True
+        boot = member.name, member.epoch
+        if (
+            boot == self._current_sender
+            or self._unconfirmed_epochs.get(member.name) == member.epoch
+        ):
+            return True
+        if len(self._unconfirmed_epochs) >= MEMBERS_MAX:
+            self._unconfirmed_epochs.clear()
+        self._unconfirmed_epochs[member.name] = member.epoch
+        return False
+
+    def _may_replace_record(self, new: Claim, old: Claim) -> bool:
+        """Return whether a newer membership record may replace the stored record.
+
+        A member that is alive or suspect can't be declared permanently lost, because the operator
+        may have acted on the minority side of a network partition. The exception is a suspect that
+        a peer has reported as dead, and from which this process has never heard. A member also
+        can't return to an older disk.
+        """
+        if new.is_forcibly_removed:
+            is_reported_dead = self.suspicions.reported_dead.get(old.name) == old.precedence_key
+            return old.state > SUSPECT or (is_reported_dead and old.name not in self.last_heard)
+        return new.disk >= old.disk or not (new.disk or old.is_forcibly_removed)
+
+    def _on_update_about_self(self, claim: Claim, via: UpdateSource, source: NodeId) -> None:
+        own = self.own_claim
+        if claim.epoch > own.epoch:
+            is_own_copy = claim.disk == own.disk or 0 < claim.disk < own.disk
+            if source == self.me and is_own_copy:
+                return  # Only a copy that a peer has admitted supersedes this process.
+            if self._is_boot_epoch_plausible(claim):
+                self._out.halt(
+                    f"a newer process is running as {self.me} at {claim.gossip}. If "
+                    f"{self.me} has moved there, no action is needed. If nothing is running "
+                    "there, this computer's clock was set back, so restart this node. "
+                    "Otherwise, stop the other process, give it a different name, and "
+                    "restart this node (with an empty data directory, if it asks for one)",
+                    failed=True,
+                    newer_epoch=claim.epoch,
+                    kind="name-taken",
+                )
+            return
+        if claim.disk > own.disk:
+            self._halt_if_disk_outdated(claim, via, source)
+            return
+        if claim.disk < own.disk and claim.epoch < own.disk:
+            is_new_directory = own.directory_epoch == own.epoch
+            self.returned_empty |= is_new_directory and claim.state is not MemberState.LEFT
+            self.on_earlier_disk(claim.disk)
+        removed = claim.state is MemberState.REMOVED and claim.precedence_key > self._last_removal
+        if removed and own.state is MemberState.ALIVE:
+            self._last_removal = claim.precedence_key
+            self.on_removed()
+        if claim.epoch < own.epoch:
+            if claim.state is not MemberState.LEFT:
+                self.rumours.add(own)
+                self.on_accused(source)
+            return
+        if self.leaving or self.stopping:
+            return
+        if claim.precedence_key > own.precedence_key:
+            self._refute(claim)
+            self.on_accused(source)
+        elif claim.state is not MemberState.ALIVE:
+            self.on_accused(source)
+
+    def _refute(self, accusation: Claim) -> None:
+        """Gossip that this node is alive, with an incarnation that overrides the accusation."""
+        raised = replace(self.own_claim, incarnation=accusation.incarnation + 1)
+        self._out.emit(SuspicionRefuted(raised.incarnation, accusation.state, accusation.accuser))
+        self._store_member_record(raised)
+        self.rumours.add(raised)
+        self.health.adjust_score(+1, "refuted")
+
+    def _halt_if_disk_outdated(self, claim: Claim, via: UpdateSource, source: NodeId) -> None:
+        """Stop this node because the cluster no longer accepts its data directory. The outdated
+        data could bring back deleted keys.
+
+        The node keeps running if it can see a majority of the ring, and either the update is about
+        its current run or a peer vouches for its restart (`vouchers`). In that case, a minority wrongly
+        declared the node lost. A forgotten node that could be a master always stops, because its
+        peers would drop the writes that it acknowledges.
+        """
+        must_stop = claim.is_forcibly_removed and self._out.config.architecture.kind == "failover"
+        may_continue = not must_stop and self.is_majority_alive()
+        if may_continue and claim.epoch == self.own_claim.epoch:
+            return
+        if claim.is_forcibly_removed:
+            self.vouchers.record_rejection(source)
+            if may_continue and self.vouchers.is_accepted_by_majority():
+                if via == "pushpull" and self.vouchers.has_voucher():
+                    return
+                if via == "gossip" and source in self.claims:
+                    # A datagram has no member list. The rejection of this request will have one.
+                    self.send_push_pull(source)
+                    return
+            problem = f"was forgotten (by a command on {claim.accuser})"
+            advice = (
+                "Keep this directory, because it may have the only copies of some keys. If the "
+                'command was a mistake, see "Recover a forgotten majority" in the manual. '
+                f"Otherwise, start {self.me} with a new, empty data directory to join as a new node"
+            )
+        else:
+            problem = "has a newer data directory"
+            advice = (
+                "If `status` reports that keys may be lost, keep this directory, because "
+                "it may have the only copies. To recover them, stop all nodes "
+                f"and restart each with its old data directory. Otherwise, start {self.me} "
+                "with its most recent data directory or an empty one"
+            )
+        self._out.halt(
+            f"{self.me} {problem}: {OUT_OF_DATE} and could bring back deleted keys. {advice}",
+            failed=True,
+            kind="forgotten" if claim.is_forcibly_removed else "newer-disk",
+        )
+
+    def halt_for_outdated_disk(
+        self, sender: NodeId, view: tuple[Claim, ...] = (), *, is_original_running: bool = False
+    ) -> None:
+        """Halt this node because a peer has shown that its data directory is an older copy. `view`
+        is that peer's member list, and `is_original_running` means that the peer has reached the
+        original process.
+        """
+        advice = (
+            "Keep it until `status` reports a healthy cluster. "
+            f"Unless {self.me} is running on another machine, start it with its most recent data "
+            "directory, or with an empty one if other nodes have its data"
+        )
+        if self.founders.names:
+            advice += ", or add --restored"
+        original = next((claim for claim in view if claim.name == self.me), None)
+        if original is not None:
+            is_elsewhere = original.gossip != self.own_claim.gossip and original.state is ALIVE
+            if is_elsewhere or is_original_running:
+                advice = _advice_for_copy(original)
+        self._out.halt(
+            f"{self.me}'s data directory is an older copy than the one that {sender} has "
+            f"seen. It lacks acknowledged writes and could bring back deleted keys. {advice}",
+            failed=True,
+            older_copy=True,
+            kind="older-copy",
+        )
+
+    def halt_for_running_original(self, view: tuple[Claim, ...]) -> None:
+        """Halt this node because a peer has reached the process whose data directory or address
+        this node uses. `view` is that peer's member list.
+        """
+        original = next((claim for claim in view if claim.name == self.me), self.own_claim)
+        if original.disk == self.own_claim.disk:
+            reason = (
+                f"this data directory is a copy of a running node's. {_advice_for_copy(original)}"
+            )
+        else:
+            reason = (
+                f"another process is running as {self.me} at {original.gossip}, which this node "
+                "advertises too. To add a node, give it its own --name, --advertise and --data. "
+                f"To replace {self.me}, stop the other process first"
+            )
+        self._out.halt(reason, failed=True, kind="name-taken")
+
+    def _apply_update(self, claim: Claim, via: UpdateSource, source: NodeId) -> None:
+        old = self.claims.get(claim.name)
+        if old is not None:
+            self.replaced.on_member_updated(claim, old)
+            if claim.epoch > old.epoch and not old.has_stopped:
+                self.restarts.record_restart(claim.name, claim.epoch, self._out.now)
+                self.links = self.links.after_restart_of(claim.name, self._out.now)
+        self._store_member_record(claim)
+        self._out.emit(MemberChanged(claim, old.state if old else None, via, source))
+        self.rumours.add(claim)
+        if old is None or claim.epoch > old.epoch:
+            self.suspicions.clear_refused_connection(claim.name)
+        if claim.state is MemberState.SUSPECT:
+            self.suspicions.start_suspecting(claim)
+        else:
+            self.suspicions.stop_suspecting(claim.name)
+        if claim.state is MemberState.DEAD:
+            self._schedule_removal(claim)
+        elif old is not None and old.state is MemberState.DEAD:
+            self._out.cancel_timer(("evict", claim.name))
+        self.on_updated(claim, old)
+        if old is None or old.on_ring != claim.on_ring:
+            self.on_ring_changed()
+        if claim.is_forcibly_removed:
+            self._trim_forgotten_members()
+            self.on_forgotten()
+        if claim.state is MemberState.ALIVE:
+            if old is not None and MemberState.ALIVE < old.state < MemberState.LEFT:
+                self._flaps.record_recovery(claim.name)
+            self.other_clusters.on_member_alive(claim)
+            self.on_alive(claim.name)
+
+    def _trim_forgotten_members(self) -> None:
+        """Limit the list of permanently lost members to `FORGOTTEN_MAX` entries, by discarding the
+        oldest.
+        """
+        lost = sorted((c.epoch, c.name) for c in self.claims.values() if c.is_forcibly_removed)
+        for _, name in lost[: max(0, len(lost) - FORGOTTEN_MAX)]:
+            self._remove_member(name)
+
+    def _remove_member(self, name: NodeId) -> None:
+        self.roster.remove_member(name)
+        self.restarts.forget(name)
+        self.options.forget(name)
+        self.suspicions.reported_dead.pop(name, None)
+        self.seen_alive.discard(name)
+        for table in (self.since, self.last_heard):
+            table.pop(name, None)
+
+    def _store_member_record(self, claim: Claim) -> None:
+        old = self.claims.get(claim.name)
+        if old is None or old.state != claim.state or old.epoch != claim.epoch:
+            self.since[claim.name] = self._out.now
+        self.roster.put(claim)
+
+    # --- suspicion ----------------------------------------------------------------------------
+
+    def mark_suspect(self, name: NodeId) -> None:
+        """Mark a member as suspect because it didn't respond to this node's probe. If the member is
+        already a suspect, confirm the suspicion.
+        """
+        claim = self.claims.get(name)
+        if claim is None:
+            return
+        if claim.state is MemberState.ALIVE:
+            accused = replace(claim, state=MemberState.SUSPECT, accuser=self.me)
+            self._apply_update(accused, "probe", self.me)
+        elif claim.state is MemberState.SUSPECT:
+            self._confirm_suspicion(replace(claim, accuser=self.me))
+
+    def _confirm_suspicion(self, claim: Claim) -> None:
+        if self.suspicions.try_add_confirmation(claim):
+            self.rumours.add(claim)
+
+    def on_suspicion_timeout(self, name: NodeId, timer_lag_us: int) -> None:
+        """Declare a suspected member dead, because its timeout has expired. If this node was itself
+        paused, extend the timeout instead.
+        """
+        claim = self.claims.get(name)
+        if claim is None or claim.state is not MemberState.SUSPECT:
+            return
+        if timer_lag_us > self._config.stall_us:
+            self.suspicions.extend_deadline(name, 2 * self._config.probe_period_us)
+            return
+        dead = replace(claim, state=MemberState.DEAD, accuser=self.me)
+        self._out.swap_causing_fact_ids(self.suspicions.causing_fact_ids(name))
+        self._apply_update(dead, "timer", self.me)
+
+    # --- departure ----------------------------------------------------------------------------
+
+    def _schedule_removal(self, dead: Claim) -> None:
+        if self._config.evict_after_us != NEVER_US:
+            self._out.set_timer(("evict", dead.name), self._out.now + self._config.evict_after_us)
+
+    def skip_removal_timeouts(self) -> None:
+        """Make the removal of each dead member due now. It still requires a majority."""
+        if self._config.evict_after_us == NEVER_US:
+            return
+        for name, claim in self.claims.items():
+            if claim.state is MemberState.DEAD:
+                self._out.set_timer(("evict", name), self._out.now)
+
+    def on_eviction_timer(self, name: NodeId, late_us: int) -> None:
+        """Remove a member from the hash ring after it has been dead for too long. This node does so
+        only if it can see a majority of the members.
+        """
+        claim = self.claims.get(name)
+        if claim is None or claim.state is not MemberState.DEAD or self.leaving:
+            return
+        if claim.has_stopped or self.stopping:
+            return
+        if "removal" in self._out.hold.timers:
+            self._out.set_timer(("evict", name), self._out.now + SECOND)
+            return
+        if late_us > self._config.stall_us:
+            # This node was paused, so its view may be out of date.
+            self._schedule_removal(claim)
+            return
+        if self.is_majority_alive():
+            removed = replace(claim, state=MemberState.REMOVED, accuser=self.me)
+            self._apply_update(removed, "timer", self.me)
+        else:
+            self._out.set_timer(("evict", name), self._out.now + SECOND)
+
+    def is_majority_alive(self) -> bool:
+        """Return whether a majority of the ring's members, including this node, is alive."""
+        ring = self.ring_members()
+        return 2 * sum(1 for member in ring if self.is_alive(member)) > len(ring)
+
+    def reason_cannot_forget(self, name: NodeId) -> Literal["unknown", "self", "alive"] | None:
+        """Check whether a member may be declared permanently lost. Return None if so, and otherwise
+        a reason code such as `alive`.
+        """
+        claim = self.claims.get(name)
+        if claim is None or claim.is_forcibly_removed:
+            return "unknown"
+        if name == self.me:
+            return "self"
+        return "alive" if claim.state <= MemberState.SUSPECT else None
+
+    def format_forget_error(self, name: NodeId) -> str:
+        """Return an error message that explains why a member can't be declared permanently lost.
+        Return an empty string if nothing prevents it.
+        """
+        match self.reason_cannot_forget(name):
+            case "unknown":
+                return f"{name} is not a member known to {self.me}"
+            case "self":
+                return f"{name} is the node that received this request; use `leave` instead"
+            case "alive":
+                return (
+                    f"{name} is {self.claims[name].state.label}; stop it first, or use `leave` "
+                    "instead"
+                )
+            case None:
+                return ""
+
+    def forget(self, name: NodeId) -> None:
+        """Declare a member permanently lost.
+
+        The cluster stops waiting for the member's data and never accepts its disk again.
+        """
+        claim = self.claims[name]
+        forgotten_claim = replace(
+            claim, state=MemberState.LEFT, accuser=self.me, draining=True, disk=claim.epoch + 1
+        )
+        self._apply_update(forgotten_claim, "operator", self.me)
+
+    def set_draining(self, *, draining: bool) -> None:
+        """Announce to the cluster that this node is handing its partitions to other nodes. If `draining`
+        is false, announce that it accepts partitions again.
+        """
+        own = self.own_claim
+        self._gossip_own_record(replace(own, incarnation=own.incarnation + 1, draining=draining))
+        self.on_ring_changed()
+
+    def stop(self) -> None:
+        """Announce that this process is stopping. Peers of version 0.15 see a dead member."""
+        self.stopping = True
+        self._gossip_own_record(replace(self.own_claim, state=MemberState.DEAD, accuser=self.me))
+
+    def may_still_run(self, claim: Claim) -> bool:
+        """Return whether a member is alive, is suspect, or is stopping and has just been in contact."""
+        if claim.has_stopped:
+            heard_at = max(self.since[claim.name], self.last_heard.get(claim.name, 0))
+            return self._out.now - heard_at < STOP_MAX_US
+        return claim.state <= SUSPECT
+
+    def announce_addresses(self, gossip_address: Address, http_address: Address) -> None:
+        """Announce new gossip and HTTP addresses for this node."""
+        own = self.own_claim
+        if (own.gossip, own.http_address) == (gossip_address, http_address) or self.leaving:
+            return
+        self._gossip_own_record(
+            replace(
+                own,
+                incarnation=own.incarnation + 1,
+                gossip=gossip_address,
+                http_address=http_address,
+            )
+        )
+
+    def leave(self, *, drained: bool = False) -> None:
+        """Announce that this node has left the cluster.
+
+        `drained` means that none of its data is still needed, and that it can only return with an
+        empty disk.
+        """
+        self.leaving = True
+        left = replace(self.own_claim, state=MemberState.LEFT, accuser=NOBODY, draining=drained)
+        self._gossip_own_record(left)
+
+    def _gossip_own_record(self, claim: Claim) -> None:
+        self._store_member_record(claim)
+        self._out.emit(MemberChanged(claim, MemberState.ALIVE, "operator", self.me))
+        self.rumours.add(claim)
+
+    def set_disk_creation_epoch(self, disk_epoch: int, first_disk: int = 0) -> None:
+        """Record when this node's disk was first used, as a boot epoch. Peers receive the value in
+        the node's membership record, together with `Claim.first_disk`.
+        """
+        self._store_member_record(replace(self.own_claim, disk=disk_epoch, first_disk=first_disk))
+
+    def restore_members(self, claims: tuple[Claim, ...]) -> None:
+        """Load the members that were saved before a restart as the initial view.
+
+        The saved states are unverified. Members that were alive or suspect are marked as alive and
+        will be probed.
+        """
+        for claim in claims:
+            if claim.name == self.me or claim.name in self.claims:
+                continue
+            if claim.state is MemberState.SUSPECT:
+                claim = replace(claim, state=MemberState.ALIVE, accuser=NOBODY)
+            self._store_member_record(claim)
+            self.vouchers.record_saved_member(claim)
+            self._out.emit(MemberChanged(claim, None, "boot", self.me))
+            if claim.state is MemberState.DEAD:
+                self._schedule_removal(claim)

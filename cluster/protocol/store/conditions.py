@@ -1,0 +1,71 @@
+"""Preconditions on the version of a key, as RFC 9110, section 13, defines them.
+
+The version of a key is its causal context. No two writes share a dot, so a version belongs to one
+key, provided that versions are compared for equality. The master of a `majority` cluster checks a
+precondition in the same step in which it applies the write.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.protocol.messages import (
+    DeleteRequest,
+    Precondition,
+    PutRequest,
+    Refusal,
+    UpdateRequest,
+)
+from cluster.protocol.records.versions import Versions, has_value
+
+CONDITION_GUARD: Final = 64
+"""Value of `pw` in a write with a `Precondition` that a node of version 0.15 has forwarded."""
+
+CHANGED: Final = Refusal(
+    412,
+    "changed",
+    "not written: the key has changed since you read it; read the key again and retry",
+)
+EXISTS: Final = Refusal(CHANGED.status, CHANGED.error, "not written: the key already exists")
+UNSUPPORTED: Final = Refusal(
+    501,
+    "no conditions",
+    "not written: conditional writes require --architecture majority, because other architectures"
+    " can't guarantee a condition during a failure",
+)
+
+
+def is_conditional(request: PutRequest | DeleteRequest | UpdateRequest) -> bool:
+    """Return whether a write depends on the current version of its key."""
+    return request.condition is not None or (
+        not isinstance(request, UpdateRequest) and request.unchanged
+    )
+
+
+def is_satisfied(condition: Precondition, versions: Versions) -> bool:
+    """Return whether the versions of a key satisfy a precondition."""
+    exists = has_value(versions)
+    if (condition.present and not exists) or (condition.absent and exists):
+        return False
+    if condition.one_of is not None and not (
+        versions.siblings and versions.context in condition.one_of
+    ):
+        return False
+    return not (exists and versions.context in condition.none_of)
+
+
+def check_precondition(
+    request: PutRequest | DeleteRequest | UpdateRequest, versions: Versions
+) -> Refusal | None:
+    """Return the refusal for a write whose precondition is false, or None if it may proceed."""
+    if request.condition is not None and not is_satisfied(request.condition, versions):
+        return _refusal_for(request.condition, versions)
+    if isinstance(request, UpdateRequest) or not request.unchanged:
+        return None
+    context = request.context
+    condition = Precondition(one_of=(context,)) if context else Precondition(absent=True)
+    return None if is_satisfied(condition, versions) else _refusal_for(condition, versions)
+
+
+def _refusal_for(condition: Precondition, versions: Versions) -> Refusal:
+    return EXISTS if condition.absent and has_value(versions) else CHANGED

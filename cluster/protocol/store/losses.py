@@ -1,0 +1,253 @@
+"""The cluster's memory of partitions that started empty.
+
+A transfer that finds no complete replica finishes anyway, so that the partition serves requests.
+That is normal in a new cluster. It is a *loss* if at least N of the partition's holders
+(`cluster.protocol.membership.holders`) were unavailable, because those disks might have had every replica of
+a write.
+
+The new owner then creates a `Loss`. Every node stores the record and sends it in each push/pull, so
+the record doesn't depend on which nodes own the partition later. A loss is closed in these cases:
+
+- So many holders have returned their data that fewer than N are missing. Being alive isn't enough:
+  the holder must have the same disk, and anti-entropy must have confirmed its data at the owners.
+- An operator accepts the loss, or forgets all missing holders.
+
+While a loss is open, no request can prove that a key of its partition doesn't exist
+(`cluster.protocol.store.reads`). A closed record is kept, so that a node that was down can't reopen the loss.
+A cluster that has never had a loss sends no additional messages.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.config import MS
+from cluster.protocol.membership.membership import Membership
+from cluster.protocol.outbox import Outbox
+from cluster.protocol.store.placement import Placement
+from cluster.values.losses import LOSSES_MAX, DiskId, DiskIds, Loss, awaited_members, merge_losses
+from cluster.values.members import NodeId, natural_sort_key
+from cluster.values.snapshot import LossState, LostPartitions
+
+CLOSED_PER_PARTITION_MAX: Final = 4
+"""Number of closed records that a node keeps for each partition. Older ones are discarded."""
+
+
+class Losses:
+    """Creates, merges and closes the records of partitions that started empty."""
+
+    def __init__(self, out: Outbox, members: Membership, placement: Placement) -> None:
+        self._out = out
+        self._members = members
+        self._placement = placement
+        self._by_partition: dict[int, dict[DiskIds, Loss]] = {}
+        self.records: tuple[Loss, ...] = ()
+        """All open and closed records, in an order that is the same on every node."""
+        self._opened_at = 0
+        """Time at which this node last learned of a new loss, in microseconds."""
+        self._must_save = False
+        self._must_announce = False
+        self._tick_scheduled = False
+        self.save: Callable[[], None] = lambda: None
+        """Callback that persists `records`."""
+        self.announce: Callable[[], None] = lambda: None
+        """Callback that sends `records` to the live members."""
+        self.owner_has_data: Callable[[int, NodeId, int], bool] = lambda _p, _owner, _since: True
+        """Callback that returns whether an owner has confirmed, since the given time, that it has
+        this node's data for a partition.
+        """
+
+    # --- queries ------------------------------------------------------------------------------
+
+    def of(self, partition: int) -> tuple[Loss, ...]:
+        """Return the records of one partition."""
+        return tuple(self._by_partition.get(partition, {}).values())
+
+    def is_lost(self, partition: int) -> bool:
+        """Return whether a partition has an open loss."""
+        return any(loss.is_open for loss in self.of(partition))
+
+    def _open_losses(self) -> list[Loss]:
+        return [loss for loss in self.records if loss.is_open]
+
+    def awaits_data_of(self, name: NodeId) -> bool:
+        """Return whether missing data might be on a current or an earlier disk of a member."""
+        return name in awaited_members(self.records)
+
+    def status_rows(self) -> tuple[LostPartitions, ...]:
+        """Return the open losses, grouped by their holders and state."""
+        groups: dict[LostPartitions, set[int]] = {}
+        for loss in self._open_losses():
+            groups.setdefault(self._describe(loss), set()).add(loss.partition)
+        return tuple(replace(row, partitions=tuple(sorted(p))) for row, p in groups.items())
+
+    def _describe(self, loss: Loss) -> LostPartitions:
+        """Return the status row of a loss, without its partition."""
+        present = len(loss.returned)
+        awaited: list[NodeId] = []
+        for name, disk in loss.outstanding:
+            claim = self._members.claims.get(name)
+            if claim is None or claim.disk != disk:
+                continue
+            if self._members.is_alive(name):
+                present += 1
+            else:
+                awaited.append(name)
+        state: LossState = "lost"
+        if present >= loss.needed:
+            state = "returning"
+        elif present + len(awaited) >= loss.needed:
+            state = "unreachable"
+        holders = _sorted_names(name for name, _ in loss.outstanding)
+        return LostPartitions((), state, holders, _sorted_names(awaited))
+
+    # --- creating and merging records ---------------------------------------------------------
+
+    def record_empty_start(self, partition: int, unavailable: set[DiskId]) -> None:
+        """Record a loss if the unavailable holders might have had every replica of a write."""
+        unavailable = {disk for disk in unavailable if not self._was_drained_earlier(disk)}
+        needed = len(unavailable) - self._placement.ring.replicas + 1
+        if needed >= 1:
+            self._record(partition, tuple(sorted(unavailable)), needed)
+
+    def record_empty_master(self, old_disk: DiskId) -> None:
+        """Record the loss of every partition, because a master serves without its earlier data."""
+        for partition in range(self._placement.ring.partitions):
+            self._record(partition, (old_disk,), needed=1)
+
+    def record_master_refilled(self, created_at_ms: int) -> None:
+        """Close the losses of an empty master, which has merged data from before its wipe.
+        `created_at_ms` is the time at which the history of that data began.
+        """
+        refilled: list[Loss] = []
+        for loss in self._open_losses():
+            claims = [self._members.claims.get(name) for name, _ in loss.holders]
+            if all(claim is not None and created_at_ms < claim.disk for claim in claims):
+                refilled.append(replace(loss, returned=loss.holders))
+        self._publish(refilled)
+
+    def _record(self, partition: int, holders: DiskIds, needed: int) -> None:
+        serial = self._out.now // MS
+        if earlier := self._by_partition.get(partition, {}).get(holders):
+            serial = max(serial, earlier.serial + 1)
+        accepted = all(self._is_forgotten(name) for name, _ in holders)
+        self._publish([Loss(partition, holders, serial, needed, accepted=accepted)])
+
+    def merge(self, losses: tuple[Loss, ...]) -> None:
+        """Merge records from a peer or from this node's disk."""
+        if not losses or losses == self.records:
+            return
+        for loss in losses:
+            if loss.partition < self._placement.ring.partitions:
+                self._merge_record(loss)
+        merged = [loss for known in self._by_partition.values() for loss in known.values()]
+        merged.sort(key=lambda loss: (not loss.is_open, loss.partition, loss.holders))
+        for loss in merged[LOSSES_MAX:]:
+            del self._by_partition[loss.partition][loss.holders]
+        records = tuple(merged[:LOSSES_MAX])
+        if records != self.records:
+            self.records = records
+            self._must_save = True
+            self._schedule_tick()
+
+    def _merge_record(self, loss: Loss) -> None:
+        known = self._by_partition.setdefault(loss.partition, {})
+        earlier = known.get(loss.holders)
+        if loss.is_open and (earlier is None or earlier.serial < loss.serial):
+            self._opened_at = self._out.now
+        known[loss.holders] = merge_losses(earlier or loss, loss)
+        closed = sorted((each.serial, each.holders) for each in known.values() if not each.is_open)
+        for _, holders in closed[:-CLOSED_PER_PARTITION_MAX]:
+            del known[holders]
+
+    def _publish(self, losses: list[Loss]) -> None:
+        """Apply changes that this node has made, and send them to the other members soon."""
+        if losses:
+            self._must_announce = True
+            self.merge(tuple(losses))
+
+    # --- closing records ----------------------------------------------------------------------
+
+    def accept(self, partitions: Iterable[int]) -> None:
+        """Close the losses of these partitions at an operator's request. The caller announces that."""
+        losses = [loss for partition in partitions for loss in self.of(partition) if loss.is_open]
+        self.merge(tuple(replace(loss, accepted=True) for loss in losses))
+
+    def tick(self) -> None:
+        """Close the losses that have ended, and then save and announce all changes."""
+        changes: list[Loss] = []
+        for loss in self._open_losses():
+            outstanding = loss.outstanding
+            if returned := tuple(disk for disk in outstanding if self._has_returned(loss, disk)):
+                changes.append(replace(loss, returned=returned))
+            elif all(self._is_forgotten(name) for name, _ in outstanding):
+                changes.append(replace(loss, accepted=True))
+        self._publish(changes)
+        self._remember_awaited_disks()
+        if self._must_save:
+            self.save()
+        if self._must_announce:
+            self.announce()
+        self._must_save = self._must_announce = self._tick_scheduled = False
+        if self._open_losses():
+            self._schedule_tick()
+
+    def _remember_awaited_disks(self) -> None:
+        """Keep the replaced disks of the open losses acceptable after a restart of all nodes."""
+        awaited = {disk for loss in self._open_losses() for disk in loss.outstanding}
+        for name, disk in sorted(awaited):
+            claim = self._members.claims.get(name)
+            if claim is not None and name != self._out.name:
+                self._must_save |= self._members.replaced.remember_awaited_disk(claim, disk)
+
+    def _schedule_tick(self) -> None:
+        if not self._tick_scheduled:
+            self._tick_scheduled = True
+            delay_us = self._out.config.data.transfer_retry_us
+            self._out.set_timer(("losses",), self._out.now + delay_us)
+
+    def _is_forgotten(self, name: NodeId) -> bool:
+        claim = self._members.claims.get(name)
+        return claim is not None and claim.is_forcibly_removed
+
+    def _has_returned(self, loss: Loss, holder: DiskId) -> bool:
+        """Return whether this node knows that a holder's data has reached the owners."""
+        name, disk = holder
+        claim = self._members.claims.get(name)
+        if claim is None or claim.disk != disk:
+            return self._was_drained_earlier(holder)
+        if name == self._out.name:
+            return self._owners_have_own_data(loss)
+        return claim.has_left_drained
+
+    def _was_drained_earlier(self, holder: DiskId) -> bool:
+        """Return whether a member handed over the data of this disk, left, and has returned since.
+
+        With one replica, the member itself then reports the disks that might have received the data
+        (`PartitionHolders.add_members_as_holders`). With more replicas it doesn't, so the disk has
+        to stand for its unknown successor.
+        """
+        name, disk = holder
+        claim = self._members.claims.get(name)
+        if claim is None or self._out.config.ring.replicas > 1:
+            return False
+        return claim.directory_epoch <= disk < claim.disk
+
+    def _owners_have_own_data(self, loss: Loss) -> bool:
+        # A node that has just returned still uses the ring from before its absence.
+        ring_settled_at = self._opened_at + 2 * self._out.config.ring.settle_us
+        if self._out.now < ring_settled_at:
+            return False
+        holders = {name for name, _ in loss.holders}
+        owners = self._placement.ring.owners[loss.partition]
+        recipients = [n for n in owners if self._members.is_alive(n) or n not in holders]
+        return bool(recipients) and all(
+            self.owner_has_data(loss.partition, owner, ring_settled_at) for owner in recipients
+        )
+
+
+def _sorted_names(names: Iterable[NodeId]) -> tuple[NodeId, ...]:
+    return tuple(sorted(sorted(set(names)), key=natural_sort_key))

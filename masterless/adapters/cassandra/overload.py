@@ -1,0 +1,66 @@
+"""Finds the nodes that drop requests from their peers. This module does no I/O.
+
+A replica counts each message whose timeout has passed before it could be processed. The counter is
+cumulative, so it takes several readings. It also rises once at the end of a pause, which is no
+longer a fault by then.
+
+A slow link loses messages in bursts, so a replica with pending hints is watched for longer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from cluster.config import TimeUs
+from cluster.values.members import NodeId
+from masterless.adapters.cassandra.replies import InternodeInboundRow, NodeReport
+
+WATCH_US: Final = 2_000_000
+"""Microseconds for which a counter above zero must stay the same before it counts as steady."""
+HINTED_WATCH_US: Final = 9_000_000
+"""Microseconds for which a node with pending hints is watched if it has ever dropped a message. This
+fits the time limit of a one-shot command.
+"""
+BURST_US: Final = 1_000_000
+"""Microseconds within which drops count as one event."""
+RECENT_US: Final = 10_000_000
+"""Microseconds for which an event is remembered. Two events are a fault."""
+IsDropping = bool | None
+
+
+class DroppedMessageTracker:
+    """The expired messages of one node."""
+
+    def __init__(self) -> None:
+        self._total: int | None = None
+        self._changed_at = 0
+        self._events: list[int] = []
+
+    def update(self, inbound: Iterable[InternodeInboundRow], now: TimeUs) -> IsDropping:
+        """Record one reading, and return the value of `NodeReport.drops`."""
+        total = sum(row.expired_count for row in inbound)
+        self._events = [time for time in self._events if now - time < RECENT_US]
+        has_risen = self._total is not None and total > self._total
+        if has_risen and all(now - time >= BURST_US for time in self._events):
+            self._events.append(now)
+        if total != self._total:
+            self._total, self._changed_at = total, now
+        if len(self._events) > 1:
+            return True
+        return None if total and now - self._changed_at < WATCH_US else False
+
+
+def is_catch_up_in_doubt(reports: Mapping[NodeId, NodeReport], watched_us: int) -> bool:
+    """Return whether further readings might show that the target of some hints still loses writes.
+
+    A slow link delivers its backlog at a steady rate, so its byte counters can look healthy for
+    several seconds. Its messages expire in bursts that can be further apart than `WATCH_US`.
+    """
+    if watched_us >= HINTED_WATCH_US:
+        return False
+    targets = {target for report in reports.values() for target in report.hints}
+    return any(
+        name in targets and report.has_ever_dropped and not report.drops
+        for name, report in reports.items()
+    )

@@ -1,0 +1,483 @@
+"""Diagnoses a RabbitMQ cluster in RabbitMQ's own terms.
+
+A broker starts and stops Mnesia and its other applications itself, so changing them by hand can
+corrupt it. These checks replace the checks of Mnesia and of applications on every node that has a
+broker, and they suggest only RabbitMQ's command-line tools.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from cluster.client.network.routing import silence_causes
+from cluster.observe.polling.findings import connected_components
+from cluster.observe.polling.grouping import group_pairs
+from cluster.observe.view.format import counted, join_spaced, joined, with_verb
+from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
+from masterless.adapters.erlang.rabbitmq.cluster import BrokerCluster
+from masterless.adapters.erlang.rabbitmq.evidence import format_replica_sets
+from masterless.adapters.erlang.rabbitmq.match_specs import KHEPRI
+from masterless.adapters.erlang.rabbitmq.reader import FILE_ALARM
+from masterless.adapters.erlang.rabbitmq.state import RESUME_SHARE, Broker, ReplicaSet, TenantLimit
+from masterless.adapters.erlang.replies import NodeStates
+
+NAMED_TENANTS_MAX: Final = 10
+
+
+def find_broker_problems(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Yield the findings about RabbitMQ."""
+    yield from _find_partitions(cluster)
+    yield from _find_alarms(cluster)
+    yield from _find_paused_brokers(cluster)
+    yield from _find_unavailable_replica_sets(cluster)
+    yield from _find_stopped_brokers(cluster)
+    yield from _check_refused_connections(cluster)
+    yield from _find_full_tenants(cluster)
+    yield from _find_full_queues(cluster)
+    yield from _find_missing_members(cluster)
+    yield from _find_brokers_outside_cluster(cluster)
+    yield from _find_stopped_replicas(cluster)
+    yield from _find_replicas_on_removed_brokers(cluster)
+
+
+def _connectivity_advice(cluster: BrokerCluster, node: NodeId) -> str:
+    """Return a step that tests whether the other brokers can connect to `node`."""
+    ping = cluster.format_command("rabbitmq-diagnostics", node, "ping")
+    return f"test the network, the firewall and the cookie with {ping} on another broker's host"
+
+
+def _find_partitions(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report running members whose Mnesia databases have stopped replicating to each other.
+
+    The repair discards the changes on one side, and only the operator knows which side matters.
+    """
+    nodes = cluster.nodes
+    for group in cluster.groups:
+        sides = connected_components(
+            (
+                name
+                for name in group
+                if cluster.brokers[name].store == "mnesia" and nodes[name].mnesia_nodes
+            ),
+            lambda x, y: y in nodes[x].mnesia_nodes or x in nodes[y].mnesia_nodes,
+        )
+        if len(sides) < 2:
+            continue
+        compare = cluster.format_command("rabbitmqctl", sides[-1][0], "list_queues")
+        yield Finding(
+            "data-diverges",
+            f"RabbitMQ is split into {' | '.join(map(join_spaced, sides))}, and the sides diverge",
+            nodes=tuple(name for side in sides for name in side),
+            next_step="choose the side to keep before you restart any broker, because a restart "
+            f"discards the changes on its side; compare the sides with commands such as {compare}",
+            short_step="choose the side to keep",
+            subcode="rabbitmq-partitioned",
+        )
+
+
+def _find_alarms(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report resource alarms. A memory or disk alarm on one node blocks publishers on all nodes."""
+    alarms = {alarm for broker in cluster.brokers.values() for alarm in broker.alarms}
+    for resource in sorted({alarm.resource for alarm in alarms}, reverse=True):
+        nodes = tuple(sorted(alarm.node for alarm in alarms if alarm.resource == resource))
+        impact, subcode = "RabbitMQ blocks all publishers", f"rabbitmq-{resource}-alarm"
+        cause = f"a {resource} alarm is in effect on {joined(nodes)}"
+        if resource == "memory":
+            breakdown = cluster.format_command("rabbitmq-diagnostics", nodes[0], "memory_breakdown")
+            step = f"let consumers drain the queues, and see what uses memory with {breakdown}"
+        elif resource == "disk":
+            step = "free disk space there until it exceeds disk_free_limit, but keep RabbitMQ's data files"
+        elif resource == FILE_ALARM:
+            impact = f"RabbitMQ accepts no new connections on {joined(nodes)}"
+            cause = "a file descriptor alarm is in effect"
+            step = "close idle connections, or raise the limit of open files"
+            subcode = "rabbitmq-file-alarm"
+        else:
+            impact, subcode = "RabbitMQ might block publishers", "rabbitmq-other-alarm"
+            step = cluster.format_command("rabbitmq-diagnostics", nodes[0], "alarms")
+        yield Finding("writes-refused", impact, cause, nodes, next_step=step, subcode=subcode)
+
+
+def _find_paused_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report brokers that have stopped themselves because of `cluster_partition_handling`."""
+    groups: dict[tuple[str, frozenset[NodeId]], list[NodeId]] = {}
+    for name in cluster.nodes_in_phase("paused"):
+        broker = cluster.brokers[name]
+        lost = broker.members - cluster.nodes[name].connected - {name}
+        groups.setdefault((broker.partition_handling, lost), []).append(name)
+    for (handling, lost), names in groups.items():
+        subject = with_verb(names, "is", "are")
+        down = sorted(lost - cluster.brokers.keys())
+        if handling == "autoheal" or not lost:
+            impact = f"RabbitMQ is restarting on {joined(names)} after a network split ({handling})"
+            yield Finding("member-away", impact, nodes=tuple(names), subcode="rabbitmq-rejoining")
+            continue
+        are_running = len(down) < len(lost)
+        exited = sorted(lost & cluster.unreachable.exited)
+        repair = f"start {joined(exited)}" if exited else _connectivity_advice(cluster, names[0])
+        yield Finding(
+            "split" if are_running else "queries-refused",
+            f"{subject} cut off from {joined(sorted(lost))}",
+            f"RabbitMQ has paused there ({handling}) and resumes automatically",
+            tuple(names),
+            next_step=repair,
+            short_step=repair if exited else "test the connections",
+            subcode="rabbitmq-paused",
+        )
+
+
+def _find_unavailable_replica_sets(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report the queues and Raft groups for which no broker reaches enough replicas. Those that
+    lack the same brokers share a finding.
+    """
+    online = frozenset[NodeId]().union(*map(cluster.serving_peers, cluster.serving))
+    groups: dict[tuple[str, tuple[NodeId, ...], tuple[NodeId, ...]], list[ReplicaSet]] = {}
+    for each in (each for each in cluster.queue_availability if each.spare_replicas < 0):
+        replicas = each.replicas
+        subcode = "no-queue-majority" if replicas.needs_majority else "queue-down"
+        if not replicas.name:
+            subcode = "no-metadata-majority"
+        offline = tuple(sorted(replicas.members - online))
+        # A replica that is only waiting for an election is a victim, so it isn't named.
+        stopped = tuple(
+            name
+            for name in cluster.brokers
+            if name in each.stopped or (not replicas.is_live and name == replicas.leader)
+        )
+        groups.setdefault((subcode, offline, () if offline else stopped), []).append(replicas)
+    for (subcode, offline, stopped), sets in sorted(
+        groups.items(), key=lambda g: (not g[1][0].name, g[0])
+    ):
+        members = frozenset(name for replicas in sets for name in replicas.members)
+        drained = [name for name in stopped if cluster.brokers[name].in_maintenance]
+        verb, subject = ("is", "it has") if len(sets) == 1 else ("are", "they have")
+        cause = (
+            f"{subject} no {'majority of replicas' if sets[0].needs_majority else 'replica'} online"
+        )
+        if not sets[0].name:
+            has_store = any(replicas.kind == "metadata store" for replicas in sets)
+            cause += f", so declarations {'' if has_store else 'of streams '}fail"
+        # The findings about the missing brokers say how to bring them back.
+        step = f"check the log on {joined(stopped or sorted(members))}"
+        if offline or drained:
+            step = f"bring back {joined(offline or drained)}"
+        yield Finding(
+            "queries-refused" if sets[0].name else "writes-refused",
+            f"RabbitMQ's {format_replica_sets(sets)} {verb} unavailable",
+            cause,
+            offline or stopped,
+            must_start=tuple(name for name in offline if name in cluster.unreachable.exited),
+            next_step=step,
+            subcode=f"rabbitmq-{subcode}",
+        )
+
+
+def _find_stopped_replicas(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report replicas that don't run on a running broker. Maintenance mode stops them on purpose."""
+    for name in cluster.serving:
+        broker = cluster.brokers[name]
+        stopped = [
+            each.replicas
+            for each in cluster.queue_availability
+            if each.spare_replicas >= 0 and name in each.stopped
+        ]
+        if broker.impaired.get(KHEPRI) == "stopped":
+            yield Finding(
+                "writes-refused",
+                f"RabbitMQ's metadata store isn't running on {name}, so declarations fail there",
+                nodes=(name,),
+                next_step="fix the error in the log, and then restart the broker",
+                subcode="rabbitmq-store-stopped",
+            )
+        elif stopped and not broker.in_maintenance:
+            yield Finding(
+                "copies-missing",
+                f"{name} runs no replica of RabbitMQ's {format_replica_sets(stopped)}",
+                nodes=(name,),
+                next_step="check the log there",
+                subcode="rabbitmq-replica-stopped",
+            )
+
+
+def _find_replicas_on_removed_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report queues that still count a replica on a broker that has left the cluster."""
+    if not cluster.members:
+        return
+    orphaned = group_pairs(
+        (name, each.replicas)
+        for each in cluster.queue_availability
+        if each.replicas.name and each.replicas.needs_majority and each.spare_replicas >= 0
+        for name in each.replicas.members - cluster.members - each.usable
+    )
+    for name, sets in sorted(orphaned.items()):
+        first = sets[0]
+        tool, action = "rabbitmq-queues", "delete_member"
+        if first.kind == "stream":
+            tool, action = "rabbitmq-streams", "delete_replica"
+        arguments = shlex.join([action, "-p", first.virtual_host, first.name, name])
+        command = cluster.format_command(tool, cluster.serving[0], arguments)
+        yield Finding(
+            "copies-missing",
+            f"RabbitMQ's {format_replica_sets(sets)} {'lacks' if len(sets) == 1 else 'lack'} a replica",
+            f"it was on {name}, which is no longer in the cluster",
+            next_step=f"remove that replica with {command}, and then add one on another broker",
+            short_step="replace that replica",
+            subcode="rabbitmq-replica-removed",
+        )
+
+
+def _find_stopped_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report running Erlang nodes whose broker doesn't serve clients."""
+    if stopped := cluster.nodes_in_phase("stopped"):
+        # A broker that starts can wait for its peers, so the commands must not run in sequence.
+        commands = " & ".join(
+            cluster.format_command("rabbitmqctl", n, "start_app") for n in stopped
+        )
+        yield Finding(
+            "application-stopped",
+            f"RabbitMQ is stopped on {joined(stopped)}",
+            nodes=tuple(stopped),
+            next_step=commands,
+            subcode="rabbitmq-stopped",
+        )
+    if starting := cluster.nodes_in_phase("starting"):
+        absent = sorted(
+            cluster.members.intersection(cluster.unreachable.down_members).union(stopped)
+        )
+        yield Finding(
+            "application-stopped",
+            f"RabbitMQ is still starting on {joined(starting)}",
+            f"it might be waiting for {joined(absent)}" if absent else "",
+            tuple(starting),
+            subcode="rabbitmq-starting",
+        )
+
+
+def _check_refused_connections(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report running brokers that refuse some or all client connections."""
+    for name, broker in cluster.brokers.items():
+        if broker.closed_ports and not broker.in_maintenance:
+            resume = cluster.format_command("rabbitmqctl", name, "resume_listeners")
+            yield Finding(
+                "queries-refused",
+                f"RabbitMQ accepts no clients on port {min(broker.closed_ports)} of {name}",
+                "the listener is suspended or stopped",
+                (name,),
+                next_step=f"if it was suspended, run {resume}; otherwise check the log",
+                subcode="rabbitmq-listener-closed",
+            )
+        if broker.full_listeners:
+            port, limit, setting = broker.full_listeners[0]
+            connections = cluster.format_command("rabbitmqctl", name, "list_connections")
+            yield Finding(
+                "queries-refused",
+                f"RabbitMQ accepts no new clients on port {port} of {name}",
+                f"the port has reached its limit of {counted(limit, 'connection')}",
+                (name,),
+                next_step=f"look for a client that leaks connections with {connections}; "
+                f"otherwise raise {setting}, which takes effect after a restart",
+                short_cause="the connection limit is reached",
+                short_step=f"close idle connections, or raise {setting}",
+                subcode="rabbitmq-connection-limit",
+            )
+        if broker.stopped_virtual_hosts:
+            first, *others = sorted(broker.stopped_virtual_hosts)
+            restart = cluster.format_command(
+                "rabbitmqctl", name, f"restart_vhost -p {shlex.quote(first)}"
+            )
+            more = f" and {len(others):,} more are" if others else " is"
+            yield Finding(
+                "queries-refused",
+                f"RabbitMQ's vhost `{first}`{more} down on {name}",
+                nodes=(name,),
+                next_step=f"find the reason in the log, and then run {restart}",
+                subcode="rabbitmq-vhost-down",
+            )
+    if drained := [name for name, broker in cluster.brokers.items() if broker.in_maintenance]:
+        revive = " && ".join(
+            cluster.format_command("rabbitmq-upgrade", n, "revive") for n in drained
+        )
+        yield Finding(
+            "member-away",
+            f"RabbitMQ accepts no clients on {joined(drained)}",
+            "maintenance mode is on",
+            tuple(drained),
+            next_step=f"to disable it, run {revive}",
+            subcode="rabbitmq-maintenance",
+        )
+
+
+def _rejects_every_client(broker: Broker, full: list[TenantLimit], ignored: Sequence[str]) -> bool:
+    """Return whether the full quotas leave no user a virtual host, except the `ignored` users."""
+    users = {tenant.name for tenant in full if tenant.kind == "user"}.union(ignored)
+    vhosts = {tenant.name for tenant in full if tenant.kind == "vhost"}
+    if broker.permissions is None:
+        return bool(broker.virtual_hosts) and broker.virtual_hosts <= vhosts
+    return all(each.user in users or each.vhost in vhosts for each in broker.permissions)
+
+
+def _describe_tenants(kind: str, names: Sequence[str]) -> str:
+    *others, last = (f"`{name}`" for name in names[:NAMED_TENANTS_MAX])
+    if len(names) > NAMED_TENANTS_MAX:
+        others, last = [*others, last], f"{len(names) - NAMED_TENANTS_MAX:,} more"
+    return f"the {kind}s {', '.join(others)} and {last}" if others else f"the {kind} {last}"
+
+
+def _find_full_tenants(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report a virtual host or a user that has as many connections as the cluster allows it.
+
+    A quota can be sized to a connection pool, or block a tenant on purpose. It is therefore an alarm
+    only if no client can connect.
+    """
+    for group in cluster.groups:
+        connections: Counter[TenantLimit] = Counter()
+        localhost_users: Counter[str] = Counter()
+        for broker in group:
+            localhost_users.update(cluster.brokers[broker].localhost_users)
+            connections.update(cluster.brokers[broker].tenant_connections)
+        full = sorted(tenant for tenant, count in connections.items() if count >= tenant.limit)
+        unused = [user for user, count in localhost_users.items() if not count]
+        is_outage = _rejects_every_client(cluster.brokers[min(group)], full, ignored=())
+        is_local = _rejects_every_client(cluster.brokers[min(group)], full, ignored=unused)
+        listing = cluster.format_command(
+            "rabbitmqctl", min(group), "list_connections vhost user peer_host"
+        )
+        for (kind, limit), names in group_pairs(((t.kind, t.limit), t.name) for t in full).items():
+            subject = _describe_tenants(kind, names)
+            if not is_outage and not is_local:
+                yield Finding(
+                    "quota-used",
+                    f"The quota of {counted(limit, 'connection')} is fully used for {subject}",
+                    alarm=False,
+                    next_step=f"to admit more clients, raise max-connections with set_{kind}_limits",
+                    subcode="rabbitmq-tenant-full",
+                )
+                continue
+            leak = f"look for a client that leaks connections with {listing}; otherwise"
+            condition = leak if limit else "unless that is intended,"
+            origin = "" if is_outage else " from another host"
+            yield Finding(
+                "queries-refused",
+                f"RabbitMQ accepts no new clients for {subject}",
+                f"the {kind} has reached its limit of {counted(limit, 'connection')}, "
+                f"and no other client can connect{origin}",
+                next_step=f"{condition} raise max-connections with set_{kind}_limits",
+                short_cause="the connection limit is reached",
+                short_step=f"{'close idle connections, or ' if limit else ''}raise max-connections",
+                subcode="rabbitmq-tenant-limit" if is_outage else "rabbitmq-localhost-only",
+            )
+
+
+def _find_full_queues(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report the queues that reject new messages. An application can use that to slow its
+    publishers, so it is no alarm.
+    """
+    if not cluster.full_queues:
+        return
+    queues = [queue for queue, state in cluster.full_queues.items() if not state.is_nearly_full]
+    if len(queues) > 1:
+        verb, cause = "reject", "they are full"
+    elif queues:
+        verb = "rejects"
+        cause = f"it is full (max-length is {cluster.full_queues[queues[0]].limit:,})"
+    else:
+        queues, verb = list(cluster.full_queues), "might reject"
+        cause = f"a quorum queue that was full must first drain to {RESUME_SHARE:.0%} of max-length"
+    if held := [queue for queue in queues if cluster.full_queues[queue].is_held_by_dead_letters]:
+        first, columns = held[0], ["arguments", "policy"]
+        short_step = "check the dead-letter exchange"
+        step = (
+            f"undelivered dead letters fill {format_replica_sets(held)}, so create the dead-letter "
+            "exchange, bind it to a queue with room, and allow a few minutes for the retry; its "
+            "name is in the arguments or the policy, which you can list with"
+        )
+    else:
+        first, columns = queues[0], ["messages_ready", "consumers"]
+        short_step = "check the consumers"
+        step = "start or speed up the consumers, which you can count with"
+    arguments = ["list_queues", "-p", first.virtual_host, "name", *columns]
+    listing = cluster.format_command("rabbitmqctl", cluster.serving[0], shlex.join(arguments))
+    yield Finding(
+        "quota-used",
+        f"RabbitMQ's {format_replica_sets(queues)} {verb} new messages",
+        cause,
+        alarm=False,
+        next_step=f"{step} {listing}",
+        short_step=short_step,
+        subcode="rabbitmq-queue-full",
+    )
+
+
+def _find_missing_members(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report cluster members that don't respond, unless a running broker reports them as running."""
+    serving = [cluster.serving_peers(name) for name in cluster.serving]
+    linked = {name for state in cluster.nodes.values() for name in state.connected}
+    missing = (cluster.members - cluster.brokers.keys()).difference(*serving)
+    hung = missing & cluster.unreachable.hung
+    if dropped := sorted(hung - linked):
+        step = "kill and restart the broker, because resuming it would cause a network split"
+        if all(cluster.brokers[name].store == "khepri" for name in cluster.serving):
+            step = "resume the process if it is paused, and otherwise restart it"
+        yield Finding(
+            "member-away",
+            f"RabbitMQ is {silence_causes()} on {joined(dropped)}",
+            "the other brokers have disconnected",
+            tuple(dropped),
+            next_step=step,
+            subcode="rabbitmq-node-stuck",
+        )
+    down = missing - hung - (set() if serving else linked)
+    if exited := tuple(sorted(down & cluster.unreachable.exited)):
+        yield Finding(
+            "member-away",
+            f"RabbitMQ is down on {joined(exited)}",
+            nodes=exited,
+            must_start=exited,
+            next_step="start the broker there",
+            subcode="rabbitmq-node-down",
+        )
+    if silent := tuple(sorted(down - cluster.unreachable.exited)):
+        yield Finding(
+            "member-away",
+            f"RabbitMQ is down or unreachable on {joined(silent)}",
+            nodes=silent,
+            next_step=f"check that the broker runs, and {_connectivity_advice(cluster, silent[0])}",
+            short_step="check that the broker runs",
+            subcode="rabbitmq-node-down",
+        )
+
+
+def _find_brokers_outside_cluster(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report brokers that the user or another broker lists, but that belong to another cluster."""
+    for group in cluster.groups[1:]:
+        cause, step = "", "check the peer discovery settings, or correct the address"
+        if cluster.members.intersection(group):
+            cause = "the cluster lists a member that doesn't list the cluster, as after a reset or a lost disk"
+            step = "check its data directory first, because forget_cluster_node deletes its queues"
+        elif not any(cluster.nodes[name].named for name in group):
+            continue
+        yield Finding(
+            "links-missing",
+            f"{with_verb(group, 'is', 'are')} not in the RabbitMQ cluster of {joined(cluster.groups[0])}",
+            cause,
+            tuple(group),
+            next_step=step,
+            subcode="rabbitmq-other-cluster",
+        )
+
+
+def check_metadata_locks(states: NodeStates) -> Iterator[Finding]:
+    """Report a lock in the metadata store that blocks changes to queues, exchanges and bindings."""
+    for node in sorted({state.lock.node for state in states.values() if state.lock}):
+        yield Finding(
+            "writes-refused",
+            "Changes to RabbitMQ's queues, exchanges or bindings hang",
+            f"they are waiting for an operation on {node}",
+            (node,),
+            next_step="check RabbitMQ's log there",
+            subcode="rabbitmq-metadata-locked",
+        )

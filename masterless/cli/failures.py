@@ -1,0 +1,53 @@
+"""Turns the exception that ended a command into a message and an exit status."""
+
+from __future__ import annotations
+
+import select
+import sys
+from contextlib import suppress
+
+from cluster.observe.polling.registry import EngineError
+from cluster.runtime.exhaustion import ADVICE, find_exhaustion
+from cluster.util.errors import ExitStatus
+from masterless.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from masterless.cli.output import redirect_to_devnull, warn
+
+
+def report_failure(error: Exception, prog: str) -> ExitStatus:
+    """Print an expected error, and return the exit status. Any other error is raised again."""
+    shortage = find_exhaustion(error)
+    if isinstance(error, CommandError):
+        warn(f"{prog}: {error}")
+        if shortage is not None:
+            warn(ADVICE[shortage.kind])
+        return error.code
+    if isinstance(error, EngineError):
+        # A credential file can become invalid after the command's first poll has read it.
+        warn(f"{prog}: {error}")
+        return EXIT_USAGE
+    if isinstance(error, BrokenPipeError) and _has_reader_left():
+        # The reader closed the pipe, as `| head` does. Commands whose exit status is a result
+        # handle this case themselves, with `ignore_broken_pipe`.
+        redirect_to_devnull(sys.stdout)
+        return EXIT_OK
+    if shortage is not None:
+        warn(f"{prog}: {shortage}")
+    elif isinstance(error, OSError):
+        path = f"{error.filename}: " if error.filename else ""
+        warn(f"{prog}: I/O error: {path}{error.strerror or error}.")
+    else:
+        raise error
+    try:
+        sys.stdout.flush()
+    except OSError:
+        redirect_to_devnull(sys.stdout)  # Python would report the same error again at exit.
+    return EXIT_FAILURE
+
+
+def _has_reader_left() -> bool:
+    """Return whether standard output or error is a broken pipe. Any other broken pipe is a crash."""
+    poll = select.poll()
+    for stream in (sys.stdout, sys.stderr):
+        with suppress(OSError, ValueError):  # The stream has no file descriptor.
+            poll.register(stream, select.POLLOUT)
+    return any(events & (select.POLLERR | select.POLLHUP) for _, events in poll.poll(0))

@@ -1,0 +1,103 @@
+"""Writes the card beside the cluster's picture during free play, a shared run and the walk."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.observe.state.incident_accounts import incident_accounts
+from cluster.observe.state.nodes.liveness import has_exited
+from cluster.observe.view.format import capitalized, joined, singular_or_plural
+from cluster.observe.wording.stage_text import stage_headline
+from masterless.site.content import (
+    Card,
+    PageButton,
+    PageStatus,
+    highlight_data,
+    main_buttons,
+    plain_card,
+)
+from masterless.site.link_replay import LinkReplay, describe_action
+from tui.dashboard.demo.remarks import countdown_texts
+from tui.explain.followed import followed_copies
+from tui.explain.pictured_story import pictured_story
+from tui.scene import Scene, WalkStop
+from tui.screens.recovery.walk_panel import stop_title
+
+CAPTION: Final = "masterless · a live, simulated database"
+TITLE: Final = "Can you make it lose data?"
+ANSWER: Final = "Yes: you made it lose data"
+REPLAYING: Final = "Replaying a shared run"
+SHARED: Final = "A shared run"
+
+
+def free_play_card(scene: Scene, *, is_untouched: bool, offers_walk: bool) -> Card:
+    copies = followed_copies(scene)
+    where = copies.caption.text
+    if removal := removal_text(scene):
+        texts = (where, removal)
+    elif is_untouched:
+        texts = (
+            f"A client writes to servers, called nodes. {where}",
+            "The ring divides all keys into partitions, and shows which nodes store each.",
+        )
+    elif offers_walk:
+        texts = (where, "Replay the stages, or select a node.")
+    else:
+        texts = (where, "Select a node for more ways to break it.")
+    return highlight_data(plain_card(TITLE, *texts, caption=CAPTION * is_untouched), copies)
+
+
+def removal_text(scene: Scene) -> str:
+    """Announce the removal of a dead node, and then report it until the node returns."""
+    for countdown in countdown_texts(scene):
+        return f"{countdown} Restart a node before that to see its hints delivered."
+    incidents = (each for each in incident_accounts(scene.view, scene.now) if each.removed)
+    away = (each.subject for each in incidents if not each.stage("back").began and not each.sides)
+    if removed := sorted({name for name in away if has_exited(scene.view, name, scene.now)}):
+        was, its = (
+            singular_or_plural(removed, "was", "were"),
+            singular_or_plural(removed, "its", "their"),
+        )
+        return (
+            f"{joined(removed)} {was} removed from the ring. Other nodes take over {its} replicas."
+        )
+    return ""
+
+
+def waiting_card(where: str) -> Card:
+    return plain_card(
+        SHARED, where, "The run waits at the moment that was shared.", caption=CAPTION
+    )
+
+
+def replay_progress(replay: LinkReplay, *, is_paused: bool) -> str:
+    state = "The shared run is paused" if is_paused else REPLAYING
+    position = replay.total - len(replay.upcoming)
+    return f"{state}: {position} of {replay.total}." if position > 0 else f"{state}."
+
+
+def replay_card(replay: LinkReplay, where: str) -> Card:
+    """Name the link's latest action and its next one. `where` describes the followed key."""
+    title, outlook = SHARED, "This is the last action of the link."
+    if replay.latest:
+        title = capitalized(", ".join(map(describe_action, replay.latest)))
+    if upcoming := replay.upcoming:
+        outlook = f"Next: {describe_action(upcoming[0])}. Any action of yours ends the replay."
+    return plain_card(title, where, outlook, caption=CAPTION)
+
+
+def walk_status(scene: Scene, stop: WalkStop, status: PageStatus) -> PageStatus:
+    """Describe a stop of the walk. The card has the caption, which the terminal omits."""
+    caption = pictured_story(scene, followed_copies(scene)).caption
+    text = " ".join(caption.wordings[0]) if caption is not None else ""
+    main = main_buttons(
+        PageButton("previous stage", "Back", disabled=not stop.index),
+        PageButton("next stage", "Next" if stop.index + 1 < stop.count else "Finish", "primary"),
+        PageButton("live", "Return to live"),
+    )
+    position = f"Stage {stop_title(scene, stop)}"
+    headline = stage_headline(stop.stage, stop.incident)
+    card = highlight_data(plain_card(headline, text, caption=position), followed_copies(scene))
+    return replace(status, verdict=f"In the past: {status.verdict}", card=card, groups=(main,))

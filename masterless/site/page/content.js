@@ -1,0 +1,157 @@
+// Displays a PageStatus of masterless/site/content.py. Elements are updated in place, so that the focus, a
+// touch in progress and a screen reader's position survive each update.
+/* exported showContent, isVisible, expectSelection, revealCard, revealMoreActions */
+"use strict";
+
+const PLACES = ["views", "choices", "actions", "more", "dock"];
+const element = (id) => document.getElementById(id);
+const create = (tag, className = "", textContent = "") => Object.assign(document.createElement(tag), { className, textContent });
+const isVisible = (target) => target.checkVisibility({ visibilityProperty: true });
+let shown = { mode: "cluster", card: { story: "" }, groups: [] };
+let isSelecting = false;
+let announced = "";
+
+// Records whether the visitor's latest click may select a node in the picture, whose actions should then be visible.
+function expectSelection(isExpected) {
+  isSelecting = isExpected;
+}
+
+function setText(target, text) {
+  if (target.textContent !== text) target.textContent = text;
+}
+
+// Gives `parent` one child for each item. The attribute `data-KEY` holds the id of a child's item.
+function showItems(parent, key, items, createChild, updateChild) {
+  const children = new Map([...parent.children].map((child) => [child.dataset[key], child]));
+  for (const [id, child] of children) {
+    if (!items.some((item) => item.id === id)) child.remove();
+  }
+  items.forEach((item, index) => {
+    const child = children.get(item.id) ?? createChild(item);
+    child.dataset[key] = item.id;
+    updateChild?.(child, item);
+    if (parent.children[index] !== child) parent.insertBefore(child, parent.children[index] ?? null);
+  });
+}
+
+function createButton() {
+  const button = create("button");
+  button.append(create("span"), create("small"));
+  return button;
+}
+
+function updateButton(button, { label, detail, style, chosen, disabled }) {
+  setText(button.firstChild, label);
+  setText(button.lastChild, detail);
+  button.className = style;
+  button.setAttribute("aria-disabled", disabled);
+  if (chosen === null) button.removeAttribute("aria-pressed");
+  else button.setAttribute("aria-pressed", chosen);
+}
+
+function createGroup() {
+  const group = create("fieldset");
+  group.append(create("legend"), create("div", "buttons"));
+  return group;
+}
+
+function updateGroup(group, { title, buttons }) {
+  setText(group.firstChild, title);
+  showItems(group.lastChild, "button", buttons, createButton, updateButton);
+}
+
+function createLine({ tag = "p", text, url, marker: [marker, role] = ["", ""] }) {
+  const line = create(tag);
+  const body = url ? Object.assign(create("a"), { href: url }) : create("span");
+  body.append(...text.map(([words, role]) => create(role === "title" ? "strong" : "span", role, words)));
+  if (marker) line.append(create("span", `marker ${role}`, marker));
+  line.append(body);
+  return line;
+}
+
+function showCard({ caption, title, paragraphs }) {
+  const lines = [...paragraphs];
+  if (title) lines.unshift({ tag: "h2", text: [[title, ""]] });
+  if (caption) lines.unshift({ tag: "div", text: [[caption, "muted"]] });
+  const gist = JSON.stringify(lines).replace(/\b[\d.,]+ s\b/g, "");
+  element("text").setAttribute("aria-live", gist === announced ? "off" : "polite"); // A countdown is announced once.
+  announced = gist;
+  const items = lines.map((line, index) => ({ ...line, id: JSON.stringify([index, line]) }));
+  showItems(element("text"), "line", items, createLine);
+}
+
+// A screen reader doesn't announce a change of counts alone.
+function showVerdict({ verdict, tone }) {
+  const region = element("verdict");
+  const gist = (text) => text.replace(/\b[\d.,]+/g, "");
+  region.className = tone;
+  if (verdict === region.textContent) return;
+  region.setAttribute("aria-live", gist(verdict) === gist(region.textContent) ? "off" : "polite");
+  region.textContent = verdict;
+}
+
+// Shows as much of the card as fits below the picture, from its first line.
+function revealCard() {
+  for (const target of [element("card"), element("text").firstChild]) target?.scrollIntoView({ block: "nearest" });
+}
+
+// Scrolls to a new card, to a new selection or to the actions of a newly selected node.
+function revealChanges(before, after) {
+  const chosen = ({ groups }, isWanted) => groups.filter(isWanted).flatMap((group) => group.buttons).find((button) => button.chosen)?.id;
+  const hasChanged = (isWanted) => chosen(before, isWanted) !== chosen(after, isWanted);
+  const reveal = (target) => target?.scrollIntoView({ block: "nearest" });
+  const isNewPage = after.mode === "tutorial" && after.card.caption !== before.card.caption;
+  const isNewStory = after.card.story !== before.card.story;
+  if (hasChanged((group) => group.place === "views")) reveal(document.querySelector("#views [aria-pressed=true]"));
+  if (after.mode !== before.mode || isNewPage) {
+    element("more").closest("details").open = isSelecting = false;
+  }
+  if (after.mode !== before.mode || isNewPage || isNewStory) {
+    scrollTo(0, 0);
+    element("panel").scrollTo(0, 0);
+    element("controls").scrollTo(0, 0);
+    if (after.card.caption) revealCard();
+    if (after.is_challenge) reveal(element("actions"));
+  } else if (isSelecting && hasChanged((group) => group.id === "nodes")) {
+    const actions = document.querySelector("[data-group=needed], [data-group=node]");
+    actions?.closest("details")?.setAttribute("open", "");
+    reveal(actions);
+    if (!after.is_challenge) reveal(document.querySelector("[data-group=data] button")); // Write and Read stay in view.
+  }
+  const hasMessages = ({ groups }) => groups.some((group) => group.id === "messages");
+  if (after.is_challenge && hasMessages(after) && !hasMessages(before)) reveal(document.querySelector("[data-group=messages]"));
+  if (hasChanged((group) => group.place === "choices")) reveal(document.querySelector("#choices [aria-pressed=true]"));
+}
+
+// Follows a click on "More actions". The browser opens the list only after the click's handlers.
+function revealMoreActions() {
+  requestAnimationFrame(() => element("more").closest("details").scrollIntoView({ block: "nearest" }));
+}
+
+// Focuses the button that continues an experiment or a replay, so that Enter presses it. Otherwise, focuses the text.
+function focusNextStep() {
+  const button = element("dock").querySelector('[data-button="continue"], [data-button="next stage"]');
+  (button ?? element("text")).focus({ preventScroll: true });
+}
+
+function showContent(status) {
+  const focused = document.activeElement;
+  Object.assign(document.body.dataset, { mode: status.mode, picture: status.picture, challenge: status.is_challenge, typing: status.is_typing });
+  showVerdict(status);
+  setText(element("notice"), status.notice);
+  showCard(status.card);
+  setText(element("instructions"), status.instructions);
+  for (const place of PLACES) {
+    const groups = status.groups.filter((group) => group.place === place);
+    showItems(element(place), "group", groups, createGroup, updateGroup);
+  }
+  document.documentElement.style.setProperty("--dock", `${element("bottom").offsetHeight}px`);
+  const hasPrompt = ({ groups }) => groups.some((group) => group.id === "prompt");
+  if (hasPrompt(status) && !hasPrompt(shown) && focused.matches("button")) {
+    element("dock").querySelector("button").focus({ preventScroll: true });
+  } else if (!isVisible(focused)) {
+    focusNextStep();
+  }
+  revealChanges(shown, status);
+  shown = status;
+}

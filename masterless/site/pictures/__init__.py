@@ -1,0 +1,1 @@
+"""Chooses the page's picture, and draws it as SVG."""

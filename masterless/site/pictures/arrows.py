@@ -1,0 +1,111 @@
+"""Chooses the messages that the picture draws. The ring has no time axis, so each pair of nodes gets
+at most one arrow. Only a read can have two: an outdated reply, and its repair.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.analysis.incidents.model import StageName
+from cluster.observe.stories.sequence import CLIENT
+from cluster.values.key_names import is_about_key
+from cluster.values.members import NodeId
+from tui.draw.cluster_diagram import Arrow, ClusterDiagram
+from tui.draw.panel import first_fitting
+from tui.explain.followed import followed_copies, highlighted_key, message_arrows, retained_traces
+from tui.explain.meaning import MarkKind
+from tui.explain.pictured_story import pictured_story
+from tui.explain.pictures import stage_picture
+from tui.explain.pictures.parts import GOSSIP
+from tui.explain.stages import scene_incident
+from tui.explain.write_steps import Link, Step, is_counted_copy
+from tui.scene import Scene
+
+_LABEL_COLUMNS: Final = 12
+_REPAIRS: Final[tuple[MarkKind, ...]] = ("followed hint", "followed repair", "followed copy")
+_DETECTION: Final[tuple[StageName, ...]] = ("silent", "suspected")
+_MESSAGES: Final[tuple[MarkKind, ...]] = ("message", "unanswered ping", "news")
+
+
+def with_request_arrows(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
+    """Draw all messages that the client's latest request has caused so far, without the delay of a
+    replay. There are none if the request began before a fault.
+    """
+    key = highlighted_key(scene)
+    saved = retained_traces(scene)
+    candidates = (saved.playing, *saved.user_operations)
+    traces = [each for each in candidates if each is not None and is_about_key(each, key)]
+    if diagram.client is None or not traces:
+        return diagram
+    latest = max(traces, key=lambda trace: trace.began)
+    selection = replace(scene.story_selection, pictured=latest, step=None)
+    if not (messages := message_arrows(replace(scene, story_selection=selection))):
+        return diagram
+    cuts = (arrow for arrow in diagram.arrows if arrow.is_cut_link)
+    return diagram._replace(arrows=(*cuts, *messages))
+
+
+def with_story_arrows(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
+    """Draw the messages that the terminal has on its lifelines."""
+    sides = {node.name: index for index, side in enumerate(diagram.sides) for node in side}
+    arrows: dict[tuple[NodeId, ...], Arrow] = {}
+    is_read = scene.narration is not None and scene.narration.read is not None
+    for step in _by_importance(_story_steps(scene), scene):
+        label = first_fitting(step.labels, _LABEL_COLUMNS) or "".join(step.labels[-1:])
+        if step.meaning is not None and step.meaning.kind == "outdated reply":
+            label = f"old {label}"
+        for source, target, ending in step.links:
+            # The wall already says that no message crosses it.
+            if CLIENT not in (source, target) and sides.get(source) == sides.get(target):
+                arrow = Arrow(source, target, label, step.role, lost=ending == "lost")
+                course = (source, target) if is_read else tuple(sorted((source, target)))
+                arrows.setdefault(course, arrow)
+    return diagram._replace(arrows=tuple(arrows.values()))
+
+
+def _story_steps(scene: Scene) -> Sequence[Step]:
+    """Return the rows of the pictured story. The ring has room for all messages of a detection."""
+    story, incident = pictured_story(scene, followed_copies(scene)), scene_incident(scene)
+    if details := [step for section in story.sections for step in section.details]:
+        return details
+    stages = [name for name in _DETECTION if any(each.stage == name for each in story.sections)]
+    if incident is None or not stages or scene.walk is not None:
+        return story.steps
+    if incident.sides:
+        return ()  # The wall shows the split more clearly than the gossip on each side.
+    key = highlighted_key(scene)
+    pictures = (stage_picture(scene.view, incident, incident.stage(name), key) for name in stages)
+    return [_with_noted_pings(step) for picture in pictures for step in picture.steps]
+
+
+def _with_noted_pings(step: Step) -> Step:
+    """Turn the note about the other nodes' unanswered pings into arrows."""
+    meaning = step.meaning
+    if step.links or meaning is None or meaning.kind != "unanswered ping":
+        return step
+    links = tuple(Link(name, meaning.about, "lost") for name in meaning.nodes)
+    return step._replace(links=links, role=GOSSIP)
+
+
+def _by_importance(steps: Sequence[Step], scene: Scene) -> list[Step]:
+    """Return the rows to draw. An earlier row takes the place of a later one between the same nodes."""
+
+    def of_kinds(kinds: tuple[MarkKind, ...]) -> list[Step]:
+        return [each for each in steps if each.meaning is not None and each.meaning.kind in kinds]
+
+    repairs = of_kinds(_REPAIRS)
+    if scene.walk is not None:
+        return repairs or [step for step in steps if not step.is_reply]
+    messages = [step for step in of_kinds(_MESSAGES) if not step.is_reply]
+    if scene.narration is not None and scene.narration.read is not None:
+        return [*filter(_carries_values, messages), *filter(is_counted_copy, steps)]
+    if repairs:  # A repair without values carries other keys, which the picture doesn't show.
+        return list(filter(_carries_values, repairs))
+    return messages
+
+
+def _carries_values(step: Step) -> bool:
+    return step.meaning is not None and bool(step.meaning.values)

@@ -1,0 +1,60 @@
+"""Tests that pin the text of the local cluster's errors, undo labels and reports of lost writes."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable
+from pathlib import Path
+from unittest.mock import AsyncMock
+
+import pytest
+
+from cluster.lab.cluster import Lab, LabOptions
+from cluster.lab.cluster_file import load_or_save_architecture, make_architecture_config
+from cluster.lab.lab_facts import LabError, LabFactEmitter
+from cluster.lab.ledger import LostWriteReport
+from cluster.lab.processes import ANY_PORT, NodeLaunchOptions, _start_failure_message
+from cluster.values.members import NodeId
+from tests.cluster.runtime.wording import assert_wording, error_text
+
+pytestmark = pytest.mark.wording
+
+N1, N2 = NodeId("n1"), NodeId("n2")
+
+
+async def rejection(action: Awaitable[object]) -> str:
+    with pytest.raises(LabError) as raised:
+        await action
+    return str(raised.value)
+
+
+async def test_lab_messages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    load_or_save_architecture(tmp_path, make_architecture_config("failover", (N1, N2)))
+    other = make_architecture_config("masterless", (N1, N2))
+    lab = Lab(LabOptions(nodes=2, data=str(tmp_path)), LabFactEmitter(lambda _fact: None))
+    lab.nodes.create_node().starting = True
+    lab.nodes.create_node()
+    start = NodeLaunchOptions(N1, "data", "lab", "demo", ANY_PORT, ANY_PORT)
+    messages = [
+        error_text(LabError, load_or_save_architecture, tmp_path, other),
+        _start_failure_message(start, "REASON"),
+        _start_failure_message(start, ""),
+        str(LostWriteReport(3, (), ())),
+        str(LostWriteReport(3, ("a",), ("b",))),
+        await rejection(lab.undo()),
+        await rejection(lab.kill(N2)),
+        await rejection(lab.kill(NodeId("n9"))),
+        await rejection(lab.restart(N1)),
+        await rejection(lab.links.partition((N1, N2))),
+        await rejection(lab.links.heal()),
+        await lab.links.set_packet_loss(20),
+        await rejection(lab.links.heal()),
+        await lab.links.partition((N1,)),
+        lab.next_undo_label(),
+    ]
+    monkeypatch.setattr(lab, "_kill", AsyncMock())
+    await lab.kill(N2)
+    messages.append(lab.next_undo_label())
+    messages.append(await lab.wipe(N2))
+    await lab.stop()
+    messages.append(await rejection(lab.start()))
+    assert_wording(Path(__file__).with_name("wording.txt"), messages, tmp_path)

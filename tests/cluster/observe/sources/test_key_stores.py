@@ -1,0 +1,98 @@
+"""Tests of the reads and writes that a dashboard user sends to a node's HTTP API or to a running
+simulation.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from unittest.mock import ANY
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.facts.envelope import Fact
+from cluster.facts.node import OperationStarted
+from cluster.facts.observer import WatchSampled
+from cluster.observe.fold.fold import fold
+from cluster.observe.sources.http_keys import HttpKeyStore
+from cluster.observe.sources.simulated_keys import with_result
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.view.model import ClusterView, NodeView
+from cluster.protocol.effects import Response
+from cluster.protocol.inputs import Request
+from cluster.protocol.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
+from cluster.protocol.records.versions import Sibling, Versions
+from cluster.sim.interactive.commands import Setup
+from cluster.sim.interactive.manual_requests import RequestResult
+from cluster.sim.interactive.session import WORKLOAD_START_US
+from cluster.values.members import NodeId
+from tests.cluster.runtime.http_api.fake_node import FakeNode, window
+from tui.dashboard.simulated_source import SimSource
+
+N1, N2 = NodeId("n1"), NodeId("n2")
+PUT = KeyOperation("put", "a/b 猫", "meow", N1)
+CONTEXT = {"n1.1f.1": 1}
+OUTCOMES = [("ok", "ok"), ("not written", "failed"), ("maybe written", "unknown")]
+
+
+@pytest.mark.parametrize(("reported", "outcome"), OUTCOMES)
+async def test_http_put_replaces_what_it_read_and_only_the_write_is_traced(
+    reported: str, outcome: str
+) -> None:
+    requests: list[Request] = []
+
+    def answer(request: Request) -> Response:
+        requests.append(request)
+        if isinstance(request, GetRequest):
+            old = Sibling("n1.1f.1", 1, b"old", "text/plain", 1)
+            return ReadResponse(Versions(CONTEXT, (old,)), (N1, N2), 2)
+        return WriteResponse(reported, (N1, N2), 2, CONTEXT, 1)
+
+    node = FakeNode()
+    node.answer = answer
+    async with window(node) as address:
+        view = ClusterView(nodes={N1: NodeView(N1, window=address)})
+        result = await HttpKeyStore().perform(PUT, view)
+    assert result.outcome == outcome
+    key = PUT.key.encode()
+    assert requests == [
+        GetRequest(key, trace=False),
+        PutRequest(key, b"meow", "text/plain", CONTEXT, trace=True, write_id=ANY),
+    ]
+
+
+@pytest.mark.parametrize(("reported", "outcome"), OUTCOMES)
+def test_simulated_write_reports_its_outcome(reported: str, outcome: str) -> None:
+    response = WriteResponse(reported, (N1,), 1, CONTEXT, 1)
+    assert with_result(PUT, RequestResult(1, response, True)).outcome == outcome
+
+
+def test_simulated_write_without_a_response_is_unknown_only_if_it_was_sent() -> None:
+    outcomes = [with_result(PUT, RequestResult(1, None, sent)).outcome for sent in (True, False)]
+    assert outcomes == ["unknown", "failed"]
+
+
+@pytest.mark.slow
+@pytest.mark.real
+async def test_simulation_returns_the_second_value_and_shows_its_replicas() -> None:
+    source, view = SimSource(Setup(1, 3, rooms=0, answers_per_s=0), speed=100), ClusterView()
+    running = asyncio.create_task(source.run(lambda _fact: None))
+    try:
+        while source.now - source.began < WORKLOAD_START_US:  # noqa: ASYNC110
+            await asyncio.sleep(0.02)
+        for value in ("one", "two"):
+            assert (await source.perform(replace(PUT, value=value), view)).outcome == "ok"
+        read = await source.perform(KeyOperation("get", PUT.key, node=N2), view)
+        assert read.values == ("two",)
+        copies = await source.read_replicas(PUT.key, read.replicas)
+        assert [len(copy.held.siblings) for copy in copies if copy.held] == [1, 1]
+    finally:
+        running.cancel()
+        await asyncio.wait([running])
+
+
+def test_operation_on_an_unwatched_node_is_traced_without_making_it_a_reporter() -> None:
+    started = Fact(N2, 1, 1, 2, 2, OperationStarted(1, "put", "cat", 0, (N2,)), ())
+    view = fold(ClusterView(sample=WatchSampled(1_000, (N1,), 1, 1_000)), [started])
+    assert list(view.trace.tail) == [started]
+    assert N2 not in view.nodes

@@ -1,0 +1,99 @@
+"""Tests of the member table's incremental indexes and of the gossip queue."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from cluster.config import PACKET_BYTES_MAX
+from cluster.protocol.membership.gossip_queue import GossipQueue, max_encoded_size
+from cluster.protocol.membership.member_table import MemberTable
+from cluster.values.members import Address, Claim, MemberState, NodeId
+from tests.cluster.protocol.membership.lone_node import claim
+
+NAMES = tuple(f"n{i}" for i in range(1, 7))
+claims = st.builds(
+    claim,
+    st.sampled_from(NAMES),
+    st.sampled_from(MemberState),
+    st.integers(0, 3),
+    epoch=st.integers(1, 3),
+)
+
+
+@pytest.mark.slow
+@given(st.lists(claims, max_size=40))
+def test_incremental_lists_match_a_full_recomputation(changes: list[Claim]) -> None:
+    roster = MemberTable(claim("n1"))
+    held = {NodeId("n1"): claim("n1")}
+    for change in changes:
+        version = roster.version
+        roster.put(change)
+        held[change.name] = change
+        assert roster.version > version
+        others = sorted(n for n in held if n != "n1")
+        for worst in MemberState:
+            assert roster.peers(worst) == tuple(n for n in others if held[n].state <= worst)
+        gone = (MemberState.DEAD, MemberState.REMOVED)
+        assert roster.dead_members() == tuple(n for n in others if held[n].state in gone)
+        assert roster.ring_members() == tuple(n for n in sorted(held) if held[n].on_ring)
+        assert roster.all_records() == tuple(held[n] for n in sorted(held))
+
+
+@pytest.mark.slow
+@given(st.lists(claims, max_size=20), st.lists(claims, max_size=20))
+def test_digests_are_equal_exactly_when_the_tables_are_equal(
+    a: list[Claim], b: list[Claim]
+) -> None:
+    one, two = MemberTable(claim("n1")), MemberTable(claim("n1"))
+    for change in a:
+        one.put(change)
+    for change in b + a:
+        two.put(change)
+    same = [c.precedence_key for c in one.all_records()] == [
+        c.precedence_key for c in two.all_records()
+    ]
+    assert (one.digest() == two.digest()) is (same and len(one.claims) == len(two.claims))
+
+
+def test_a_member_that_moved_is_found_at_its_new_address_only() -> None:
+    roster = MemberTable(claim("n1"))
+    roster.put(claim("n2"))
+    moved = replace(claim("n2"), gossip=Address("10.9.9.9:7000"))
+    roster.put(moved)
+    assert roster.name_by_address(moved.gossip) == "n2"
+    assert roster.name_by_address(claim("n2").gossip) is None
+
+
+def test_reused_address_stays_with_its_new_owner() -> None:
+    roster = MemberTable(claim("n1"))
+    roster.put(claim("n2"))
+    successor = replace(claim("n3"), gossip=claim("n2").gossip)
+    roster.put(successor)
+    roster.put(replace(claim("n2"), gossip=Address("10.9.9.9:7000")))
+    assert roster.name_by_address(successor.gossip) == "n3"
+
+
+@pytest.mark.slow
+@given(st.lists(claims, min_size=1, max_size=30), st.integers(0, PACKET_BYTES_MAX))
+def test_rumours_fit_the_packet_and_the_least_sent_go_first(news: list[Claim], room: int) -> None:
+    rumours = GossipQueue(2)
+    for each in news:
+        rumours.add(each)
+    waiting = {c.name: 0 for c in news}
+    newest = {c.name: c for c in news}
+    for _ in range(200):
+        least = min(waiting.values(), default=0)
+        taken = rumours.take_updates(room, 9)
+        assert sum(max_encoded_size(c) for c in taken) <= room
+        assert all(c == newest[c.name] for c in taken)
+        if taken:
+            assert waiting[taken[0].name] == least
+        for c in taken:
+            waiting[c.name] += 1
+            if waiting[c.name] == 2:
+                del waiting[c.name]
+        assert len(rumours) == len(waiting)
+    assert (not waiting) is (room >= max(max_encoded_size(c) for c in newest.values()))

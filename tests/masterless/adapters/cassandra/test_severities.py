@@ -1,0 +1,29 @@
+"""The codes, subcodes and severities that the Cassandra adapter reports in each scenario.
+
+After an intended change, rewrite `severities.txt` with
+
+    python -m tests.masterless.adapters.cassandra.test_severities
+"""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+pytest.importorskip("cassandra")
+
+from tests.masterless.adapters.cassandra import scenarios
+from tests.masterless.adapters.severities import golden_severities
+
+GOLDEN = golden_severities(__file__, scenarios)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("section", GOLDEN.sections)
+async def test_severities_match_the_golden_file(section: str) -> None:
+    assert await GOLDEN.render(section) == GOLDEN.expected(section)
+
+
+if __name__ == "__main__":
+    asyncio.run(GOLDEN.rewrite())

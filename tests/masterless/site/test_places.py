@@ -1,0 +1,190 @@
+"""Tests that a link, a reload and the browser's history return to what the visitor saw."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from cluster.config import SECOND
+from cluster.sim.interactive.links import parse_link
+from cluster.sim.simulator import START
+from masterless.site import cluster_app, cluster_cards, experiment_player
+from masterless.site.pictures import arrivals
+from tests.masterless.site.drawing import drawn_values
+from tests.masterless.site.test_experiments import Shown, read_step, read_steps, turn_page
+from tests.masterless.site.visit import MILK, Visit, visiting
+from tests.masterless.site.visit import outside_a_browser as outside_a_browser
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+
+@pytest.fixture(autouse=True)
+def _quick_steps(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(arrivals, "TRAVEL_S", 0)
+    monkeypatch.setattr(experiment_player, "SPEED", 20)
+
+
+async def share_steps(sender: Visit, button: str, count: int) -> list[tuple[str, Shown]]:
+    shared = []
+    await sender.press(button)
+    for index in range(count):
+        if index:
+            await turn_page(sender)
+        step = await read_step(sender)
+        shared.append((await sender.share(), step))
+    return shared
+
+
+async def assert_opens(link: str, step: Shown, following: Shown | None = None) -> None:
+    async with visiting(link) as receiver:
+        assert await read_step(receiver) == step
+        if following is not None:
+            await turn_page(receiver)
+            assert await read_step(receiver) == following
+
+
+@pytest.mark.parametrize(
+    ("button", "count"),
+    [("kill", 5), ("add", 3), pytest.param("introduction", 31, marks=pytest.mark.sweep)],
+)
+async def test_each_shared_step_opens_with_its_picture_and_continues(button, count) -> None:
+    async with visiting() as sender:
+        links, steps = zip(*await share_steps(sender, button, count), strict=True)
+    for link, step, following in zip(links, steps, (*steps[1:], None), strict=True):
+        await assert_opens(link, step, following)
+
+
+async def test_a_step_that_was_reached_with_back_is_the_one_that_is_shared() -> None:
+    async with visiting() as sender:
+        *_, divided, healed = await read_steps(sender, "split", 5)
+        await turn_page(sender, "previous")
+        link = await sender.share()
+    assert "reconnect" not in link
+    await assert_opens(link, divided, healed)
+
+
+async def test_the_summary_offers_the_skipped_experiments_and_a_link_repeats_the_choice() -> None:
+    async with visiting() as sender:
+        *_, summary = await read_steps(sender, "add", 7)
+        assert summary.card.caption == "Summary"
+        assert [sender.offers(f"take {name}") for name in ("hint", "fork", "join")] == [
+            True,
+            True,
+            False,
+        ]
+        await turn_page(sender, "take rebuild")
+        steps = [await read_step(sender)]
+        while steps[-1].card.caption != "Summary":
+            await turn_page(sender)
+            steps.append(await read_step(sender))
+        assert len(steps) == 4, "a finished experiment was repeated"
+        assert (sender.offers("take hint"), sender.offers("take rebuild")) == (True, False)
+        link = await sender.share()
+    await assert_opens(link, steps[-1])
+
+
+async def test_a_step_survives_a_reload_the_list_and_the_dashboard() -> None:
+    async with visiting() as visit:
+        *_, step = await read_steps(visit, "kill", 3)
+        for button, mode, picture in (
+            ("list", "list", "none"),
+            ("dashboard", "cluster", "terminal"),
+        ):
+            visit.send("button", button)
+            await visit.until(lambda: (visit.status.mode, visit.status.picture) == (mode, picture))  # noqa: B023
+            visit.go_back()
+            assert await read_step(visit) == step
+        places = visit.places
+    async with visiting("", places) as reloaded:
+        assert await read_step(reloaded) == step
+        await reloaded.press("skip")
+        await reloaded.until(lambda: reloaded.places == "{}")
+
+
+@pytest.mark.parametrize("places", ["[", '{"": "#"}', '{"": "tour=9,hint,2"}', '{"lesson=1": "5"}'])
+async def test_damaged_places_open_the_beginning(places: str) -> None:
+    async with visiting("lesson=1" if "lesson" in places else "", places) as visit:
+        await visit.until(lambda: visit.offers("kill") or visit.offers("next"))
+
+
+async def test_the_front_page_keeps_its_run_short_until_the_first_button(monkeypatch) -> None:
+    monkeypatch.setattr(cluster_app, "REST_US", 5_300_000)
+    async with visiting() as visit:
+        source = visit.cluster.source
+        await visit.until(lambda: source.now == START + 5_300_000)
+        await asyncio.sleep(0.3)
+        assert source.now == START + 5_300_000
+        visit.send("button", "dashboard")
+        await visit.until(lambda: source.now > START + 5_300_000)
+
+
+async def test_a_link_from_free_play_waits_on_its_picture_and_offers_the_replay() -> None:
+    async with visiting(f"{MILK}&answers_per_s=0&do=6+kill+n1&do=8+put+n2+cart+tea") as sender:
+        await sender.play_until(9)
+        await sender.until(lambda: "tea" in drawn_values(sender.diagram).values())
+        link, picture = await sender.share(), sender.diagram
+    async with visiting(link) as receiver:
+        for is_first in (True, False):
+            await receiver.until(lambda: receiver.offers("resume run"))
+            await asyncio.sleep(0.3)
+            assert receiver.diagram == picture
+            assert receiver.cluster.source.now == parse_link(f"#{link}").until
+            if is_first:
+                await receiver.press("watch")
+                await receiver.until(lambda: cluster_cards.REPLAYING in receiver.status.notice)
+                await receiver.press("skip replay")
+        await receiver.press("write")
+        await receiver.until(lambda: receiver.cluster.source.now > START + 9.5 * SECOND)
+
+
+async def test_a_link_from_a_stage_opens_that_stage() -> None:
+    story = f"{MILK}&answers_per_s=0&do=6+kill+n1&do=8+put+n2+cart+tea&do=9+start+n1&at=14"
+    async with visiting(story) as sender:
+        await sender.press("replay")
+        for _ in range(3):
+            await turn_page(sender, "next stage")
+        link, stage = await sender.share(), Shown(sender.status.card, sender.diagram)
+    async with visiting(link) as receiver:
+        await receiver.until(lambda: receiver.offers("next stage"))
+        assert Shown(receiver.status.card, receiver.diagram) == stage
+
+
+async def test_the_replay_of_an_earlier_link_can_be_skipped() -> None:
+    async with visiting(f"{MILK}&answers_per_s=0&do=6+kill+n1&do=8+put+n2+cart+tea") as visit:
+        await visit.press("skip replay")
+        await visit.until(lambda: visit.offers("resume run"))
+        assert visit.stored_values("cart")["n2"] == "tea"
+
+
+async def read_lesson(visit: Visit, pages: int) -> None:
+    for _ in range(pages):
+        await visit.until(lambda: visit.offers("next") or visit.offers("answer 2"))
+        if not visit.offers("next"):
+            await visit.press("answer 2")
+        await turn_page(visit, "next")
+    await visit.until(lambda: visit.offers("previous") and "Starting" not in str(visit.status.card))
+
+
+async def test_a_lesson_keeps_its_step_and_its_answers() -> None:
+    async with visiting("lesson=1") as visit:
+        await read_lesson(visit, 4)
+        state = visit.site.app.session.state
+        caption, choices = visit.status.card.caption, dict(state.choices)
+        assert state.current >= 2
+        assert choices
+        visit.send("button", "dashboard")
+        await visit.until(lambda: visit.history[-1] == "lesson=1&tab=messages")
+        visit.go_back()
+        await visit.until(lambda: visit.status.picture != "terminal")
+        assert visit.site.app.session.state is state
+        visit.send("button", "cluster")
+        await visit.until(lambda: visit.offers("kill"))
+        visit.go_back()
+        await visit.until(lambda: visit.status.card.caption == caption)
+        places = visit.places
+    async with visiting("lesson=1", places) as reloaded:
+        await reloaded.until(lambda: reloaded.status.card.caption == caption)
+        assert reloaded.site.app.session.state.choices == choices
+        await reloaded.press("restart")
+        await reloaded.until(lambda: "step 1 " in reloaded.status.card.caption)

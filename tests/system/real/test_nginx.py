@@ -1,0 +1,121 @@
+"""Tests of the HTTP API behind a real nginx with its default settings."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import socket
+import subprocess
+from collections.abc import Generator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from time import monotonic, sleep
+
+import pytest
+
+import masterless
+from cluster.runtime.http_api.routes_kv import encode_context_header
+from tests.support.loopback import free_address
+
+NGINX = shutil.which("nginx", path=f"{os.environ['PATH']}:/usr/sbin")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.real,
+    pytest.mark.skipif(NGINX is None, reason="nginx is missing; .ci/install installs it"),
+]
+CONFIGURATION = """
+daemon off; master_process off; pid pid; events {{}}
+http {{
+    access_log off;
+    client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi;
+    uwsgi_temp_path uwsgi; scgi_temp_path scgi;
+    upstream nodes {{ {servers} }}
+    server {{
+        listen {address};
+        location / {{ proxy_pass http://nodes; proxy_set_header Host $http_host; }}
+    }}
+}}
+"""
+
+
+def connect(address: str) -> socket.socket:
+    host, _, port = address.rpartition(":")
+    return socket.create_connection((host, int(port)), timeout=10)
+
+
+@contextmanager
+def nginx(folder: Path, *upstreams: str) -> Generator[str]:
+    """Run nginx in front of some addresses, which it tries in order. Yield its address."""
+    address = free_address()
+    servers = " ".join(f"server {upstream};" for upstream in upstreams)
+    (folder / "nginx.conf").write_text(CONFIGURATION.format(servers=servers, address=address))
+    command = [str(NGINX), "-e", "stderr", "-p", str(folder), "-c", "nginx.conf"]
+    with subprocess.Popen(command) as process:
+        try:
+            deadline = monotonic() + 20
+            while not (folder / "pid").exists():  # nginx writes it when it is listening.
+                assert process.poll() is None
+                assert monotonic() < deadline
+                sleep(0.02)
+            yield address
+        finally:
+            process.kill()
+
+
+@pytest.fixture(scope="module")
+def majority() -> Generator[list[str]]:
+    with masterless.LocalCluster(3, architecture="majority") as cluster:
+        with cluster.client(retry_for=30) as client:
+            client.put("ready", "yes")
+        yield list(cluster.addresses)
+
+
+def test_subscriber_receives_a_message_at_once(majority: list[str], tmp_path: Path) -> None:
+    with nginx(tmp_path, majority[0]) as address, masterless.Client(address) as client:
+        client.publish("news", "hello")
+        with client.subscribe("news", history=True) as messages:
+            assert next(messages).text == "hello"
+
+
+def test_conditional_write_that_nginx_repeats_succeeds(majority: list[str], tmp_path: Path) -> None:
+    def forward_and_lose_the_response(relay: socket.socket) -> bytes:
+        with relay.accept()[0] as proxy, connect(majority[0]) as node:
+            request = b""
+            while not request.endswith(b"ada"):
+                request += proxy.recv(65_536)
+            node.sendall(request)
+            return node.recv(65_536)
+
+    with socket.create_server(("127.0.0.1", 0)) as relay, ThreadPoolExecutor() as threads:
+        relay.settimeout(30)
+        lost = threads.submit(forward_and_lose_the_response, relay)
+        upstreams = f"127.0.0.1:{relay.getsockname()[1]}", majority[1]
+        with nginx(tmp_path, *upstreams) as address, masterless.Client(address) as client:
+            assert client.put("seat", "ada", if_absent=True).response.status == 201
+        assert lost.result().split()[1] == b"201"
+
+
+def test_missing_upstream_is_unavailable(tmp_path: Path) -> None:
+    with (
+        nginx(tmp_path, free_address()) as address,
+        masterless.Client(address, retry_for=0.2) as client,
+        pytest.raises(masterless.RequestError) as raised,
+    ):
+        client.get("k")
+    assert (raised.value.kind, raised.value.status) == ("unavailable", 502)
+
+
+def test_key_with_a_large_context_is_served_and_never_cached(tmp_path: Path) -> None:
+    context = encode_context_header({f"actor.{index}": 1 for index in range(400)})
+    with (
+        masterless.LocalCluster(1) as cluster,
+        nginx(tmp_path, *cluster.addresses) as address,
+        masterless.Client(address) as client,
+    ):
+        client.put("k", "a", context=context)
+        client.put("k", "b", context="")
+        responses = [client.get("k").response, client.request("DELETE", "/kv/k")]
+        responses.append(client.get("k").response)
+    assert [response.status for response in responses] == [300, 200, 404]
+    assert {response.header("Cache-Control") for response in responses} == {"no-store"}

@@ -1,0 +1,140 @@
+"""Compares the runs of failed requests in `incidents` with the responses that clients received."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.config import LAN, SECOND
+from cluster.protocol.effects import Response
+from cluster.protocol.messages import PutRequest, WriteResponse
+from masterless.cli.text import incidents
+from tests.system.truth.drill.cluster import DrillCluster
+from tests.system.truth.drill.listing import Recorded, listing
+from tests.system.truth.runs.late_observer import Schedule
+
+pytestmark = pytest.mark.slow
+
+
+class WrittenCluster(DrillCluster):
+    """A cluster with the ledger of its clients."""
+
+    def __init__(self, architecture: str = "masterless", nodes: int = 3) -> None:
+        super().__init__(Schedule((), nodes, architecture, config=LAN))
+        self.failures: list[tuple[int, str]] = []
+
+    def write(self, count: int, *names: str, quorum: int = 0) -> None:
+        for number in range(count):
+            name = names[number % len(names)]
+
+            def on_response(response: Response | None, name: str = name) -> None:
+                if not (isinstance(response, WriteResponse) and response.outcome == "ok"):
+                    self.failures.append((self.now, name))
+
+            request = PutRequest(b"k%d" % self.now, b"x", "text/plain", {}, quorum)
+            self.world.ask(name, request, on_response)
+            self.simulation.run(0.3)
+        self.simulation.run(3)
+
+    def fail_writes(self, count: int, *names: str) -> None:
+        """Cause an outage in which no probe is missed."""
+        for name in self.running:
+            self.world.host(name).disk.full = True
+        self.write(count, *names)
+        for name in self.running:
+            self.world.host(name).disk.full = False
+
+
+@pytest.mark.parametrize("architecture", ["masterless", "failover", "majority"])
+def test_an_outage_without_missed_probes_has_an_entry(architecture) -> None:
+    cluster = WrittenCluster(architecture)
+    recording, began = Recorded(cluster), cluster.now
+    cluster.fail_writes(50, "n1", "n3")
+    (running,) = listing(cluster)[0].failure_runs
+    assert not running.ended
+    assert running.last_failed_at == pytest.approx(cluster.failures[-1][0], abs=SECOND)
+    cluster.simulation.run(12)
+    document, headings, sections = listing(cluster)
+    (run,) = document.failure_runs
+    assert (run.nodes, run.failed_requests, len(cluster.failures)) == (("n1", "n3"), 50, 50)
+    assert run.began == pytest.approx(began, abs=3 * SECOND)
+    assert run.ended == pytest.approx(cluster.failures[-1][0], abs=SECOND)
+    assert run.code
+    assert (len(headings), len(sections), document.open) == (1, 1, 0)
+    assert recording.stop().failure_runs == [run]
+
+
+def test_a_run_lasts_as_long_as_its_calms_are_short() -> None:
+    cluster = WrittenCluster()
+    for _ in range(5):
+        cluster.fail_writes(3, "n2")
+        cluster.simulation.run(20)
+    (run,) = listing(cluster)[0].failure_runs
+    assert run.failed_requests == len(cluster.failures) == 15
+    assert run.began == pytest.approx(cluster.failures[0][0], abs=3 * SECOND)
+    assert run.ended == pytest.approx(cluster.failures[-1][0], abs=SECOND)
+
+
+def test_an_open_incident_hides_no_failures() -> None:
+    cluster = WrittenCluster(nodes=4)
+    cluster.do("kill", "n4")
+    for count in (5, 9):
+        cluster.fail_writes(count, "n2")
+        cluster.simulation.run(35)
+    document = listing(cluster)[0]
+    assert [each.open for each in document.incidents] == [True]
+    assert [run.failed_requests for run in document.failure_runs] == [5, 9]
+
+
+def test_invalid_requests_and_a_single_failure_add_no_entry() -> None:
+    cluster = WrittenCluster()
+    cluster.simulation.run(10)
+    cluster.write(20, "n1", quorum=9)
+    cluster.fail_writes(1, "n1")
+    assert len(cluster.failures) == 21
+    assert not listing(cluster)[0].failure_runs
+    cluster.fail_writes(1, "n2")
+    assert [run.failed_requests for run in listing(cluster)[0].failure_runs] == [2]
+
+
+@pytest.mark.parametrize("architecture", ["masterless", "majority"])
+def test_a_staggered_start_adds_no_entry(architecture) -> None:
+    cluster = WrittenCluster(architecture)
+    for name in cluster.running:
+        cluster.do("kill", name)
+    for name in ("n1", "n2", "n3"):
+        cluster.do("start", name)
+        cluster.write(40, *cluster.running)
+        assert not listing(cluster)[0].failure_runs
+    assert len(cluster.failures) > 20
+
+
+def test_a_node_that_restarts_without_reaching_its_cluster_has_an_entry() -> None:
+    cluster = WrittenCluster()
+    cluster.write(5, "n1")
+    cluster.do("split", "n3")
+    cluster.do("restart", "n3")
+    cluster.write(20, "n3")
+    (run,) = listing(cluster)[0].failure_runs
+    assert (run.nodes, run.failed_requests) == (("n3",), len(cluster.failures))
+
+
+@pytest.mark.wording
+def test_the_output_says_how_far_back_each_node_remembers() -> None:
+    cluster = WrittenCluster()
+    cluster.simulation.run(60)
+    cluster.do("restart", "n2")
+    restarted_at = cluster.now
+    cluster.simulation.run(20)
+    document = listing(cluster)[0]
+    assert document.remembered_since["n2"] == pytest.approx(restarted_at, abs=SECOND / 10)
+    assert "last 1 min 2" in (text := " ".join(incidents.incidents_text(document)))
+    assert "but n2 remembers only 20." in text
+
+
+@pytest.mark.wording
+def test_the_report_counts_restarts_that_overlap() -> None:
+    cluster = WrittenCluster(nodes=5)
+    for names in (("n4", "n5"), ("n4",), ("n5",)):
+        cluster.play([*(("kill", name) for name in names), 10])
+        cluster.play([*(("start", name) for name in names), 130])
+    assert any("4 restarts" in section for section in listing(cluster)[2])

@@ -1,0 +1,1 @@
+"""Comparisons of the product's statements with the simulator's own state."""

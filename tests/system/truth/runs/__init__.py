@@ -1,0 +1,1 @@
+"""The simulated runs and the observers whose statements are judged."""

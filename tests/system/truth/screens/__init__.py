@@ -1,0 +1,1 @@
+"""Tests that the figures, pictures and captions of the screens are true."""

@@ -1,0 +1,1 @@
+"""Tests of `tui.dashboard.key_tab`."""

@@ -1,0 +1,94 @@
+"""The offers that read or write a key, and that choose the key and the quorums."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.observe.view.key_operation import truncate_label
+from cluster.observe.wording.quorums import quorum_rule
+from cluster.values.key_names import escape_key
+from tui.actions.commands import GetKey, PutKey
+from tui.actions.model import FollowKey, Offer, OpenSubmenu
+from tui.scene import Scene
+
+EXAMPLE_KEYS: Final = ("cat", "dog", "cart")
+WORKLOAD_PREFIX: Final = "quiz/"
+"""The keys of the built-in workload. Its audit would count an overwritten key as a lost write."""
+
+
+def suggested_key(scene: Scene) -> str:
+    """Return the followed key if the user may write it, or else an example."""
+    if scene.requested_write is not None:
+        return scene.requested_write[0]
+    key = scene.followed_key or scene.view.followed.key
+    if key and not key.startswith(WORKLOAD_PREFIX):
+        return key
+    return EXAMPLE_KEYS[0]
+
+
+def suggested_value(scene: Scene) -> str:
+    """Return a value that differs from those of the user's recent and unfinished writes."""
+    used = {operation.value for operation in scene.finished_operations}
+    if scene.operation is not None:
+        used.add(scene.operation.value)
+    number = scene.write_count + 1
+    while f"v{number}" in used:
+        number += 1
+    return f"v{number}"
+
+
+def suggested_write(scene: Scene, key: str) -> PutKey:
+    if scene.requested_write is not None and scene.requested_write[0] == key:
+        return PutKey(*scene.requested_write)
+    return PutKey(key, suggested_value(scene))
+
+
+def write_offer(scene: Scene, key: str) -> Offer:
+    write = suggested_write(scene, key)
+    label = f"Write {truncate_label(escape_key(key))} = {write.value}{_through(scene)}"
+    return Offer("write", label, "data", write)
+
+
+def data_offers(scene: Scene) -> Iterator[Offer]:
+    if not scene.writable or scene.frozen:
+        return
+    key = suggested_key(scene)
+    yield write_offer(scene, key)
+    yield Offer(
+        "read", f"Read {truncate_label(escape_key(key))}{_through(scene)}", "data", GetKey(key)
+    )
+    yield Offer("menu key", "Choose another key…", "data", OpenSubmenu("key"))
+    if (rule := quorum_rule(scene.view, scene.quorums)) is not None:
+        label = f"Change quorums R={rule.r} W={rule.w}…"
+        yield Offer("menu quorums", label, "data", OpenSubmenu("quorums"))
+
+
+def _through(scene: Scene) -> str:
+    """Return the words that name the coordinator, if the selected node can be one."""
+    node = scene.view.nodes.get(scene.selected) if scene.selected else None
+    if node is None or node.process == "gone" or node.departed:
+        return ""
+    return f" through {node.name}"
+
+
+def key_offers(scene: Scene) -> Iterator[Offer]:
+    current = suggested_key(scene)
+    for key in dict.fromkeys((current, *scene.recent_keys, *EXAMPLE_KEYS)):
+        if not key.startswith(WORKLOAD_PREFIX):
+            label = f"Use the key {truncate_label(escape_key(key))}"
+            yield Offer(f"key {key}", label, "prompt", FollowKey(key), chosen=key == current)
+
+
+def quorum_offers(scene: Scene) -> Iterator[Offer]:
+    rule = quorum_rule(scene.view, scene.quorums)
+    if rule is None:
+        return
+    for size in range(1, rule.n + 1):
+        quorums, label = replace(scene.quorums, r=size), f"Read quorum R={size}"
+        yield Offer(f"quorum r={size}", label, "prompt", quorums, chosen=size == rule.r)
+    for size in range(1, rule.n + 1):
+        quorums, label = replace(scene.quorums, w=size), f"Write quorum W={size}"
+        yield Offer(f"quorum w={size}", label, "prompt", quorums, chosen=size == rule.w)

@@ -1,0 +1,1 @@
+"""The controllers that list, inspect, read and write the keys of the store."""

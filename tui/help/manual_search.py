@@ -1,0 +1,178 @@
+"""Searches the manual for `help`: its full text, and the generated tables of codes."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from fnmatch import fnmatchcase
+from typing import Final, NamedTuple
+
+from tui.help.manual_pages import page_files
+from tui.help.manual_ranking import (
+    Section,
+    is_question,
+    page_factor,
+    phrase_pattern,
+    rank_sections,
+    topic_words,
+)
+
+_EXCERPT_CHARACTERS: Final = 70
+"""The length of an excerpt on each side of the match."""
+_HEADING_WEIGHT: Final = 10
+"""The number of matches in the text that a match in the heading or the page's name is worth."""
+_CODE_PAGES: Final = ("reference/status", "reference/subcodes", "reference/http-api")
+"""The generated pages that have tables of codes."""
+_SOURCE_PAGE: Final = "reference/rule-tests"
+"""The page that only quotes tests. Its results come last, because its headings are long names."""
+_GLOSSARY_PAGE: Final = "reference/glossary"
+
+
+class SearchResult(NamedTuple):
+    page: str
+    heading: str
+    excerpt: str
+    score: float
+
+
+def search_manual(query: str) -> list[SearchResult]:
+    """Return the sections that contain `query` as a phrase, the best first. The phrase also matches
+    the start of a longer word. For a question, or if no section has the phrase, rank the sections
+    by the words of the query. If those words are a glossary term, its definition comes first.
+    """
+    query = " ".join(query.split())
+    if not query:
+        return []
+    sections = list(_read_sections())
+    if not is_question(query) and (results := _search_phrase(sections, query)):
+        return results
+    words = topic_words(query)
+    results = []
+    for section, score, pattern in rank_sections(sections, words):
+        excerpt = _excerpt_around_match(section.text, pattern)
+        results.append(SearchResult(section.page, section.heading, excerpt, score))
+    return _define(" ".join(words)) + _best_first(results)
+
+
+def look_up_code(code: str) -> list[SearchResult]:
+    """Return the table rows that define a reason code, a subcode or an HTTP error code. The excerpt
+    of each result is the whole row. A reason code also gets one result for each section that has
+    subcodes for it.
+    """
+    results = []
+    subcodes: dict[tuple[str, str], list[str]] = {}
+    for page, heading, row in _read_code_rows():
+        declared = _declared_codes(row)
+        if "Subcode" in row and f"`{code}`" in row["Code"]:
+            subcodes.setdefault((page, heading), []).extend(declared)
+        if any(fnmatchcase(code, pattern.lower()) for pattern in declared):
+            fields = [f"{column}: {cell}." for column, cell in row.items() if column != "Meaning"]
+            text = _plain_text(" ".join((row["Meaning"], *fields)))
+            results.append(SearchResult(page, heading, text, score=0))
+    for (page, heading), names in subcodes.items():
+        if names:
+            text = f"Subcodes of {code}: {', '.join(dict.fromkeys(names))}."
+            results.append(SearchResult(page, heading, text, score=0))
+    return results
+
+
+def code_names() -> Iterator[str]:
+    """Yield the codes that `look_up_code` finds. A pattern contributes its fixed part."""
+    for _page, _heading, row in _read_code_rows():
+        for pattern in _declared_codes(row):
+            yield pattern.removesuffix("*")
+
+
+def _declared_codes(row: dict[str, str]) -> list[str]:
+    """Return the codes that a row defines. A code that ends with * is a pattern."""
+    return re.findall(r"`([^`]+)`", row.get("Subcode", row["Code"]))
+
+
+def _read_code_rows() -> Iterator[tuple[str, str, dict[str, str]]]:
+    """Yield the page name, the heading and the cells by column, for each row of a table of codes."""
+    for page, path in page_files().items():
+        if page not in _CODE_PAGES:
+            continue
+        heading = ""
+        columns: list[str] = []
+        for line in path.read_text(encoding="utf-8").splitlines():
+            cells = line.strip("| ").split(" | ")
+            if line.startswith("#"):
+                heading = line.lstrip("# ")
+            elif not line.startswith("|"):
+                columns = []
+            elif cells[0] == "Code":
+                columns = cells
+            elif len(cells) == len(columns):
+                yield page, heading, dict(zip(columns, cells, strict=True))
+
+
+def _search_phrase(sections: list[Section], phrase: str) -> list[SearchResult]:
+    pattern = phrase_pattern(phrase)
+    results = []
+    for page, _title, heading, text in sections:
+        score = _HEADING_WEIGHT * len(pattern.findall(heading)) + len(pattern.findall(text))
+        if score:
+            score += _HEADING_WEIGHT * bool(pattern.search(page.replace("-", " ")))
+            # The pattern for a code such as `same-name` also matches the ordinary words.
+            score += _HEADING_WEIGHT * ("-" in phrase and phrase in text)
+            excerpt = _excerpt_around_match(text, pattern)
+            results.append(SearchResult(page, heading, excerpt, score * page_factor(page)))
+    return _best_first(results)
+
+
+def _best_first(results: list[SearchResult]) -> list[SearchResult]:
+    return sorted(results, key=lambda result: (result.page == _SOURCE_PAGE, -result.score))
+
+
+def _define(subject: str) -> list[SearchResult]:
+    """Return the definition of a glossary term with the page that explains it, if there is one."""
+    from tui.help.terms import look_up
+
+    term = look_up(subject)
+    if term is None:
+        return []
+    return [SearchResult(term.page or _GLOSSARY_PAGE, term.name, term.definition, score=0)]
+
+
+def _read_sections() -> Iterator[Section]:
+    """Yield each section of the manual as plain text."""
+    for page, path in page_files().items():
+        sections: list[list[str]] = [[page]]
+        in_code = False
+        for line in path.read_text(encoding="utf-8").splitlines():
+            if line.lstrip().startswith("```"):
+                in_code = not in_code
+            elif not in_code and re.match(r"#+ ", line):
+                sections.append([line.lstrip("#")])
+            elif not in_code and line.lstrip().startswith("|"):
+                sections[-1].append(_table_row_text(line))
+            else:
+                sections[-1].append(line)
+        title = _plain_text(sections[1][0]) if len(sections) > 1 else ""
+        for heading, *lines in sections:
+            if lines:
+                yield Section(page, title, _plain_text(heading), _plain_text(" ".join(lines)))
+
+
+def _table_row_text(line: str) -> str:
+    """Return a table row as "first cell: second; third.", or an empty string for the header's rule."""
+    cells = [
+        cell.strip().removesuffix(".") for cell in re.split(r"(?<!\\)\|", line) if cell.strip(" :-")
+    ]
+    text = ": ".join(filter(None, (*cells[:1], "; ".join(cells[1:]))))
+    return text and text.replace("\\|", "|") + "."
+
+
+def _plain_text(markdown: str) -> str:
+    text = re.sub(r"!?\[([^\]]*)\]\([^)]*\)", r"\1", markdown)
+    return " ".join(re.sub(r"<!--.*?-->|\*\*|`", "", text).split())
+
+
+def _excerpt_around_match(text: str, pattern: re.Pattern[str]) -> str:
+    """Return the whole words around the first match, or the start of `text` if it has no match."""
+    match = pattern.search(text)
+    first, last = match.span() if match else (0, _EXCERPT_CHARACTERS)
+    start = text.rfind(" ", 0, max(first - _EXCERPT_CHARACTERS, 0)) + 1
+    end = text.find(" ", last + _EXCERPT_CHARACTERS)
+    return ("..." if start else "") + (text[start:] if end < 0 else f"{text[start:end]}...")

@@ -1,1 +1,0 @@
-"""Pure functions that derive status messages and metrics from a `ClusterView`."""
