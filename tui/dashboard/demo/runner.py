@@ -115,7 +115,8 @@ class ExperimentRunner:
             self._keys.follow_demo_key()
         if may_hold and is_supported("run", scene):  # Its results are then ready for their steps.
             self._compare.ensure_carts()
-        self._tasks.spawn(self._run_in_turn(run))
+        has_started = asyncio.Event()
+        self._tasks.spawn(self._run_in_turn(run, has_started))
         at, fault = self._situation(run), self._fault_of(run, run.move)
         has_shortcut = run.granted > 0 and run.move.key != "continue"
         has_values = (
@@ -124,6 +125,7 @@ class ExperimentRunner:
         is_prepared = has_values and at.has_recovered() and experiment.is_ready(at)
         if fault is not None and has_shortcut and is_prepared:
             run.first_fault = self._submit(run, fault)
+        has_started.set()
 
     def advance(self) -> None:
         """Allow the move that the strip offers, and open its tab. After the last experiment, show the
@@ -203,11 +205,12 @@ class ExperimentRunner:
 
     # --- One run ---------------------------------------------------------------------------------
 
-    async def _run_in_turn(self, run: Run) -> None:
+    async def _run_in_turn(self, run: Run, has_started: asyncio.Event) -> None:
         async with self._turn:
             try:
                 self._order = None  # Even a repeated pause leaves a key that a client has written.
                 await self._pause(run, Move("look"))
+                await has_started.wait()  # An eager task gets here before `start` has returned.
                 if run.first_fault is None:
                     await self._prepare(run)
                 if not run.is_held:
