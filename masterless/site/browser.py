@@ -74,14 +74,13 @@ class Site:
     def _create_app(self, fragment: str) -> PageApp:
         view = fragment.rstrip(punctuation)
         run = "" if view in (LESSON_LIST, DASHBOARD) else fragment
-        link, appearance = self._parse_fragment(run), AppearanceOptions(motion=self._visit.motion)
+        link = (view != DASHBOARD and self._kept_step(run)) or self._parse_fragment(run)
+        appearance = AppearanceOptions(motion=self._visit.motion)
         if link.lesson:
             from masterless.site.tutorial import create_tutorial
 
             app = create_tutorial(self._page, link.lesson, appearance)
         else:
-            if view != DASHBOARD and (place := self._page.places.get(run)):
-                link = self._parse_fragment(place)
             app = PageClusterApp(link, self._visit.fingerprint, appearance, run)
         app.attach(self._page)
         if view in (LESSON_LIST, DASHBOARD):
@@ -97,6 +96,14 @@ class Site:
             app.state.request_repaint()
         else:
             self._destination, app.is_replaced = fragment, True
+
+    def _kept_step(self, fragment: str) -> ReplayLink | None:
+        """Return the link to the step at which the visitor left a fragment's experiments."""
+        with suppress(ReplayLinkError):
+            link = parse_link(f"#{self._page.places.get(fragment, '')}", TABS_BY_NAME)
+            if link.tour is not None:
+                return link
+        return None
 
     def _parse_fragment(self, fragment: str) -> ReplayLink:
         if not fragment:

@@ -20,6 +20,7 @@ from masterless.site.cluster_cards import (
     ANSWER,
     TITLE,
     free_play_card,
+    removal_text,
     replay_card,
     replay_progress,
     waiting_card,
@@ -194,7 +195,10 @@ class PageClusterApp(PageApp):
                 if place is None
                 else self._format_link(step_link(self.simulation.session, place))
             )
-        for fragment in (self._origin, self._fragment):
+        fragments, places = {self._origin, self._fragment}, self.page.places
+        if places.get("", "") in ("", places.get(self._origin)):
+            fragments.add("")  # The manual links to the front page, which has no place of its own.
+        for fragment in sorted(fragments):
             self.page.keep_place(fragment, text)
 
     def _playing_link(self) -> LinkReplay | None:
@@ -232,6 +236,11 @@ class PageClusterApp(PageApp):
         if (replay := self._playing_link()) is not None:
             progress = replay_progress(replay, is_paused=self._is_link_paused())
             status = replace(status, notice=f"{progress} {status.notice}".strip())
+        elif self.source.rewinding_to and self._link.until:
+            progress = f"Opening the shared moment: {self.source.state().rewind_progress:.0%}"
+            status = replace(status, notice=progress)
+        elif self.shows_diagram and scene.walk is None and not status.notice:
+            status = replace(status, notice=removal_text(scene))
         if self.player.is_playing:
             return self.player.status(scene)
         status = replace(status, picture="diagram" if self.shows_diagram else "terminal")
@@ -277,6 +286,8 @@ class PageClusterApp(PageApp):
             return highlight_data(waiting_card(where), copies)
         if (replay := self._playing_link()) is not None:
             return highlight_data(replay_card(replay, where), copies)
+        if not self.shows_diagram and self.state.selection.screen == "compare":
+            return plain_card(TITLE, "Run the same faults on each design, and compare the results.")
         if not self.shows_diagram:
             return plain_card(TITLE, "Select a node to see what you can do to it.")
         is_untouched = self.experiments.progress.run is None and not scene.view.incidents

@@ -35,8 +35,11 @@ SHARED: Final = "A shared run"
 def free_play_card(scene: Scene, *, is_untouched: bool, offers_walk: bool) -> Card:
     copies = followed_copies(scene)
     where = copies.caption.text
-    if removal := removal_text(scene):
-        texts = (where, removal)
+    if any(countdown_texts(scene)):
+        texts = (
+            where,
+            "Restart the node before its removal, and it receives the writes it missed.",
+        )
     elif is_untouched:
         texts = (
             f"A client writes to servers, called nodes. {where}",
@@ -50,9 +53,12 @@ def free_play_card(scene: Scene, *, is_untouched: bool, offers_walk: bool) -> Ca
 
 
 def removal_text(scene: Scene) -> str:
-    """Announce the removal of a dead node, and then report it until the node returns."""
+    """Announce the removal of a dead node, and then report it until the node returns.
+
+    This is a notice, because a phone's card scrolls away while the visitor uses a node's actions.
+    """
     for countdown in countdown_texts(scene):
-        return f"{countdown} Restart a node before that to see its hints delivered."
+        return countdown
     incidents = (each for each in incident_accounts(scene.view, scene.now) if each.removed)
     away = (each.subject for each in incidents if not each.stage("back").began and not each.sides)
     if removed := sorted({name for name in away if has_exited(scene.view, name, scene.now)}):

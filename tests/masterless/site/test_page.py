@@ -344,11 +344,11 @@ async def test_free_play_marks_a_stale_read_and_every_hint() -> None:
 async def test_free_play_announces_a_removal_and_then_reports_it() -> None:
     async with visiting(f"{QUIET}&do=5+kill+n1&at=8") as visit:
         await visit.until(
-            lambda: re.search(r"In \d+\.\d s: n1 will be removed", str(visit.status.card))
+            lambda: re.search(r"In \d+\.\d s: n1 will be removed", visit.status.notice)
         )
         assert "n1" in visit.cluster.feed.view.nodes["n2"].ring.members
         await visit.play_until(40)
-        await visit.until(lambda: "n1 was removed from the ring" in str(visit.status.card))
+        await visit.until(lambda: "n1 was removed from the ring" in visit.status.notice)
         assert "n1" not in visit.cluster.feed.view.nodes["n2"].ring.members
 
 

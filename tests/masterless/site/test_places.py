@@ -102,6 +102,24 @@ async def test_a_step_survives_a_reload_the_list_and_the_dashboard() -> None:
         await reloaded.until(lambda: reloaded.places == "{}")
 
 
+async def test_the_front_page_returns_to_the_step_that_a_receiver_has_reached() -> None:
+    async with visiting() as sender:
+        ((link, _),) = await share_steps(sender, "kill", 1)
+    async with visiting(link) as receiver:
+        await read_step(receiver)
+        await turn_page(receiver)
+        step, places = await read_step(receiver), receiver.places
+    async with visiting("", places) as returned:
+        assert await read_step(returned) == step
+
+
+async def test_the_button_that_adds_a_node_adds_one() -> None:
+    """From Python 3.12 on, as in the browser, Textual starts each task eagerly."""
+    async with visiting() as visit:
+        await read_steps(visit, "add", 2)
+        assert sorted(visit.cluster.feed.view.nodes) == ["n1", "n2", "n3", "n4", "n5", "n6"]
+
+
 @pytest.mark.parametrize("places", ["[", '{"": "#"}', '{"": "tour=9,hint,2"}', '{"lesson=1": "5"}'])
 async def test_damaged_places_open_the_beginning(places: str) -> None:
     async with visiting("lesson=1" if "lesson" in places else "", places) as visit:
