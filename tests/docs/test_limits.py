@@ -256,7 +256,15 @@ def test_every_maximum_is_on_the_page_or_known_to_be_internal() -> None:
         for field in values.__struct_fields__
         if field.endswith("_max")
     }
-    for package in ("api", "store", "values", "rooms", "streams"):
+    for package in (
+        "runtime/http_api",
+        "protocol/store",
+        "protocol/records",
+        "values",
+        "values/observer",
+        "node/rooms",
+        "node/streams",
+    ):
         for path in (ROOT / "cluster" / package).glob("*.py"):
             constants = re.findall(r"^(\w+_MAX)\b.*=", path.read_text("utf-8"), re.MULTILINE)
             maxima.update(f"{path.stem}.{name}" for name in constants)

@@ -22,7 +22,10 @@ SYSTEM = " ".join(SYSTEM_SUITES)
         ("cluster/protocol/store/ring.py", f"tests/cluster/protocol/store {SYSTEM}"),
         ("cluster/node/node.py", f"tests/cluster/node {SYSTEM}"),
         ("cluster/lab/beam/revision.py", f"tests/masterless/mix {SYSTEM}"),
-        ("tui/screens/overview/overview.py", "tests/system/truth tests/tui/screens/overview"),
+        (
+            "tui/screens/overview/overview.py",
+            "tests/system/real tests/system/truth tests/tui/screens/overview",
+        ),
         ("masterless/site/build.py", "tests/masterless/site"),
         (
             "masterless/adapters/redis/deleted/module.py",

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 import pytest
+from msgspec.structs import replace
 from textual.events import Key
 from textual.keys import _character_to_key
 
@@ -142,8 +143,10 @@ async def test_every_command_parses() -> None:
     commands = [span.removeprefix(":") for span in spans if span.startswith(":")]
     assert commands
     async with open_q_and_a() as app:
+        view = app.performance.view
+        stopped = {"n5": replace(view.nodes["n5"], process="gone")}  # `start all` needs one.
         for command in commands:
-            parse_command(command, app.performance.view)
+            parse_command(command, replace(view, nodes={**view.nodes, **stopped}))
 
 
 @pytest.mark.slow

@@ -11,7 +11,6 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.log import IncidentLog
-from cluster.facts import HintCount
 from cluster.facts.envelope import Fact, Payload
 from cluster.facts.node import FactsLost, MemberChanged, PersistFailed, RoomExited, RoomStarted
 from cluster.facts.observer import WatchSampled, WorkloadCounted
@@ -19,7 +18,7 @@ from cluster.observe.fold.fold import fold
 from cluster.observe.view.model import LAB, ClusterView
 from cluster.values.members import MemberState, NodeId
 from cluster.values.rooms import Token
-from cluster.values.snapshot import DrainRow, RecentOperations, RingTable
+from cluster.values.snapshot import DrainRow, HintCount, RecentOperations, RingTable
 from tests.cluster.observe import mastered
 from tests.tui import rooms_story
 from tests.tui.rooms_story import CALM, settled

@@ -64,6 +64,7 @@ def _report_disk_errors(monkeypatch: pytest.MonkeyPatch) -> None:
         deliver(world, host, event, *more)
 
     monkeypatch.setattr(World, "_deliver_input", deliver_with_error)
+    monkeypatch.setattr("cluster.sim.hosts.Disk", SmallDisk)
     monkeypatch.setattr("cluster.sim.simulator.Disk", SmallDisk)  # A wipe creates a disk.
 
 

@@ -7,7 +7,6 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts import OperationRates
 from cluster.facts.envelope import Fact
 from cluster.facts.node import PulseReported
 from cluster.lab.quiz_load import WorkloadHistory
@@ -20,7 +19,7 @@ from cluster.observe.health.verdict import brief_verdict, verdict
 from cluster.observe.state.nodes.node_states import node_state
 from cluster.observe.view.model import ClusterView
 from cluster.values.members import MemberState, NodeId
-from cluster.values.snapshot import RecentOperations
+from cluster.values.snapshot import OperationRates, RecentOperations
 from tests.cluster.observe.diagnoses import figures, shown, shown_text
 from tests.cluster.observe.scenarios import (
     END,
