@@ -233,14 +233,7 @@ class PageClusterApp(PageApp):
         status = super().status(scene, offers)
         is_opening = bool(self.source.rewinding_to) or self._awaits_link
         status = replace(status, live=bool(status.verdict) and not is_opening)
-        if (replay := self._playing_link()) is not None:
-            progress = replay_progress(replay, is_paused=self._is_link_paused())
-            status = replace(status, notice=f"{progress} {status.notice}".strip())
-        elif self.source.rewinding_to and self._link.until:
-            progress = f"Opening the shared moment: {self.source.state().rewind_progress:.0%}"
-            status = replace(status, notice=progress)
-        elif self.shows_diagram and scene.walk is None and not status.notice:
-            status = replace(status, notice=removal_text(scene))
+        status = replace(status, notice=self._page_notice(scene, status.notice))
         if self.player.is_playing:
             return self.player.status(scene)
         status = replace(status, picture="diagram" if self.shows_diagram else "terminal")
@@ -275,6 +268,16 @@ class PageClusterApp(PageApp):
             main_buttons(*main),
         )
         return replace(status, card=card, groups=groups)
+
+    def _page_notice(self, scene: Scene, notice: str) -> str:
+        """Add the progress of a link to the dashboard's notice, or else announce a removal."""
+        if (replay := self._playing_link()) is not None:
+            return f"{replay_progress(replay, is_paused=self._is_link_paused())} {notice}".strip()
+        if self.source.rewinding_to and self._link.until:
+            return f"Opening the shared moment: {self.source.state().rewind_progress:.0%}"
+        if self.shows_diagram and scene.walk is None:
+            return notice or removal_text(scene)
+        return notice
 
     def _card(self, scene: Scene) -> Card:
         copies = followed_copies(scene)
