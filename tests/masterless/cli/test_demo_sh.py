@@ -227,7 +227,7 @@ def test_invalid_test_arguments_fail_before_the_checks(checkout: Checkout) -> No
 )
 def test_only_the_first_run_of_all_tests_compiles_them(checkout: Checkout, path: str) -> None:
     assert checkout.run("test", "--install").returncode == 0
-    for folder in ("store", "__pycache__"):
+    for folder in ("cluster/protocol/store", "__pycache__"):
         (checkout.root / "tests" / folder).mkdir(parents=True)
     (checkout.root / "tests/cluster/protocol/store/test_ring.py").touch()
     log = checkout.root / "calls"

@@ -176,6 +176,7 @@ def test_a_build_that_stops_does_not_wait_for_the_manual(
     script = (
         f"import time; open({str(started)!r}, 'w'); time.sleep(20); open({str(finished)!r}, 'w')"
     )
+    (tmp_path / "masterless").mkdir()
     (tmp_path / "masterless/__main__.py").write_text(script)
 
     def stop(*_: object) -> None:
