@@ -405,7 +405,7 @@ def parser(called: list[str], prog: str) -> Parser:
         formatter_class=OverviewFormatter,
     )
     top.set_defaults(prog=prog, load_teaching=_load_teaching)
-    version = f"masterless {VERSION}"  # verbatim
+    version = f"masterless {VERSION}"
     top.add_argument(
         "-V", "--version", action="version", version=version, help="Print the version and exit"
     )

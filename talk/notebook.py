@@ -86,7 +86,7 @@ def _elixir_modules_source(project: Path) -> str:
     """
     files = sorted((project / "lib").rglob("*.ex"))
     program = ",\n\n".join(read_text(file, BYTES_MAX).strip() for file in files)
-    return f"modules = [\n{indent(program, '  ')}\n]"  # verbatim
+    return f"modules = [\n{indent(program, '  ')}\n]"
 
 
 def _example_script_path(block: Block) -> Path:

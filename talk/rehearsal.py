@@ -170,7 +170,7 @@ class RehearsalRecorder:
         """Record that a new cluster replaced the previous one."""
         self._offset_us = max(0, self._last_us + GAP_US - now) if self._last_us else 0
         self._write_or_stop_recording(lambda: self._recorder.switch_cluster(now, self._offset_us))
-        self._write_marker(f"{RENEWED}, {self._offset_us} later: {label}", now)  # verbatim
+        self._write_marker(f"{RENEWED}, {self._offset_us} later: {label}", now)
 
     def folded(self, facts: Sequence[Fact], now: TimeUs) -> None:
         self._write_or_stop_recording(lambda: self._recorder.record_facts(facts, now))

@@ -9,7 +9,6 @@ benchmarks.
 `tests/policy/test_stage_coverage.py` fails if a test belongs to no stage.
 
 - Mark a test `real` if it starts processes, or needs a server, a browser or another optional program.
-- Mark a test `wording` if it pins text. Other tests assert codes, node names and numbers.
 - Mark a test `slow` if it needs more than about 50 ms of CPU time per case, including its fixtures.
 - Also mark it `long` if it needs more than a second per case, or has many cases.
 - A test that is both `slow` and `real` runs only in `.ci/full`, unless you also mark it `smoke`.

@@ -94,12 +94,6 @@ def report_leaks_at_once(request: pytest.FixtureRequest) -> Iterator[None]:
         gc.collect(1)
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption(
-        "--without-wording", action="store_true", help="Leave out the tests marked `wording`"
-    )
-
-
 def pytest_configure(config: pytest.Config) -> None:
     if not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick" if config.option.markexpr == "not slow" else "thorough")
@@ -155,10 +149,7 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> LoadGro
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if config.option.without_wording:
-        config.hook.pytest_deselected(items=[i for i in items if i.get_closest_marker("wording")])
-        items[:] = [item for item in items if not item.get_closest_marker("wording")]
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     mark_later_seeds(items)
     for item in items:
         if item.get_closest_marker("sweep"):

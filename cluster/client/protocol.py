@@ -10,7 +10,7 @@ from cluster.values.observer.request_failures import RequestFailure
 
 GOSSIP_PORT: Final = "gossip port"
 """The error code for a request that was sent to a node's gossip address instead of its HTTP address."""
-REQUIRES_TLS: Final = "requires TLS"  # verbatim
+REQUIRES_TLS: Final = "requires TLS"
 """The reason why an unencrypted request to a node with TLS fails. Facts store it, so it never changes."""
 
 WRITE_ID_HEADER: Final = "X-Masterless-Write-Id"

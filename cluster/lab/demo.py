@@ -505,5 +505,5 @@ class UpCommand:
 def _format_ready_line(ready: StartedNode, *, json: bool) -> str:
     if json:
         return msgspec.json.encode(ready).decode()
-    addresses = f"http   http://{ready.http_address}  gossip {ready.gossip}"  # verbatim
-    return f"{ready.name}  {addresses}  pid {ready.pid}"  # verbatim
+    addresses = f"http   http://{ready.http_address}  gossip {ready.gossip}"
+    return f"{ready.name}  {addresses}  pid {ready.pid}"

@@ -198,8 +198,8 @@ class LabNetworkFaults:
         if name is None and await self._try_heal_external_faults():
             await self.sync_faults(require_all=True)
         elif not cuts:
-            commands = ["lose nothing"] * bool(self._loss_percent)  # verbatim
-            commands += [f"slow {n} nothing" for n in self._delays_ms]  # verbatim
+            commands = ["lose nothing"] * bool(self._loss_percent)
+            commands += [f"slow {n} nothing" for n in self._delays_ms]
             advice = f" To end the other faults, use: {', '.join(commands)}." if commands else ""
             raise LabError(
                 f"No link is cut.{advice}" if name is None else f"{name} is not isolated.",

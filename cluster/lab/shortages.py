@@ -30,10 +30,10 @@ FILES_PER_NODE: Final = 7
 FILES_PER_RELAY: Final = 4
 """Open files for a relayed link: a listening socket and a connection for each of its two nodes."""
 _KIND_OF_ERLANG_OUTPUT: Final = {
-    r"Failed to create .*thread|Cannot fork": "too-many-processes",  # verbatim
-    r"Failed to create super carrier|Cannot (re)?allocate": "out-of-memory",  # verbatim
-    r"\bemfile\b|too many open files": "too-many-files",  # verbatim
-    r"\benospc\b|no space left on device": "disk-full",  # verbatim
+    r"Failed to create .*thread|Cannot fork": "too-many-processes",
+    r"Failed to create super carrier|Cannot (re)?allocate": "out-of-memory",
+    r"\bemfile\b|too many open files": "too-many-files",
+    r"\benospc\b|no space left on device": "disk-full",
 }
 
 

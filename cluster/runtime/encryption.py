@@ -129,7 +129,7 @@ class Keyring:
     def _read_secrets(self) -> tuple[Secret, ...]:
         lines, path = self._file.lines(), self._file.path
         secrets = [line for line in lines if line != CLEAR]
-        command = f"openssl rand -base64 32 > {path}"  # verbatim
+        command = f"openssl rand -base64 32 > {path}"
         if not secrets:
             raise SecretError(
                 f"{path} contains no secret. Generate one with: {command}", kind="no-secret"

@@ -42,8 +42,8 @@ _KIND_OF_ERRNO: Final = {
 }
 _FORKING_FILES: Final = ("subprocess.py", "fork_server.py", "process.pyx")
 """The files in which EAGAIN comes from `fork`. Elsewhere, it means that a call would block."""
-_NO_THREAD: Final = "can't start new thread"  # verbatim
-_NO_MAPPING: Final = "failed to map segment"  # verbatim
+_NO_THREAD: Final = "can't start new thread"
+_NO_MAPPING: Final = "failed to map segment"
 
 
 class ExhaustedError(ClassifiedError[str]):

@@ -174,7 +174,7 @@ def configure_logging(name: str, file: BoundedLogFile | None) -> Generator[None]
     """Configure `LOG` to print warnings to standard error, and to write all entries to `file`."""
     stderr_handler = logging.StreamHandler(sys.stderr)
     stderr_handler.setLevel(logging.WARNING)
-    stderr_handler.setFormatter(_EscapingFormatter(f"masterless: {name}: %(message)s"))  # verbatim
+    stderr_handler.setFormatter(_EscapingFormatter(f"masterless: {name}: %(message)s"))
     level, propagate = LOG.level, LOG.propagate
     LOG.setLevel(logging.INFO if file is not None else logging.WARNING)
     LOG.propagate = False

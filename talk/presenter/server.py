@@ -176,7 +176,7 @@ class PresenterSite(Site):
         text = self._stage()
         if not text:
             raise web.HTTPNoContent
-        headers = {  # verbatim
+        headers = {
             "Cache-Control": "no-store",
             "X-Content-Type-Options": "nosniff",
             "Content-Security-Policy": "default-src 'none'; frame-ancestors 'none'",

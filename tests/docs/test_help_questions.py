@@ -13,7 +13,6 @@ import masterless
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("question", "pages"),
     [

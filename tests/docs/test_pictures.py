@@ -29,7 +29,6 @@ def test_picture_of_mix_runs_the_project_and_workload_that_are_printed_above_it(
     assert check[: check.index("--check")] == command_above(MIX_PAGE, "mix")
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("picture", "pattern"),
     [
@@ -52,7 +51,6 @@ def test_picture_shows_what_its_caption_promises(picture: str, pattern: str) -> 
     assert re.search(pattern, text_of(picture))
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("picture", ["cassandra", "couchdb"])
 def test_picture_of_mock_servers_says_so(picture: str) -> None:
     assert "mock servers" in text_of(picture)

@@ -40,7 +40,6 @@ def sources(*packages: str) -> list[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("name", GENERATORS)
 def test_generated_file_is_current(name: str) -> None:
     # Compare the texts outside the assertion, because pytest is slow to diff long texts.

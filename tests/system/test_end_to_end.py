@@ -32,7 +32,6 @@ def prints(process: subprocess.Popen[str], text: str) -> bool:
     return any(text in line for line in process.stdout)
 
 
-@pytest.mark.wording
 def test_inspect_finds_the_running_demo() -> None:
     with running("demo", "--plain", "--nodes", "3") as demo:
         assert prints(demo, "Healthy: 3 nodes")

@@ -72,7 +72,6 @@ def test_equal_seeds_give_equal_reports(good: DeckReport) -> None:
 
 @pytest.mark.slow
 @pytest.mark.long
-@pytest.mark.wording
 def test_failure_report_has_the_line_the_fact_and_a_reproduction_command(
     bad: DeckReport,
 ) -> None:
@@ -158,7 +157,6 @@ def test_broken_and_unknown_claims_fail_the_check(bad: DeckReport) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_summary_of_a_passed_check_has_this_wording(good: DeckReport) -> None:
     assert summary_line(good) == "4 of 4 claims held, on simulated nodes"
     assert slide_summary_line(slide(good, 2)).endswith("3 of 3 claims")

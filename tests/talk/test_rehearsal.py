@@ -302,7 +302,6 @@ async def test_truncated_rehearsal_is_replayed_up_to_its_end(
         (b"\x89TREC1\r\n", "is truncated before its first record"),
     ],
 )
-@pytest.mark.wording
 def test_invalid_recording_is_rejected_with_one_line(
     tmp_path: Path, data: bytes, sentence: str
 ) -> None:
@@ -388,7 +387,6 @@ def test_pair_results_are_stored_beside_the_recording(made: tuple[Path, DeckRepo
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_messages_about_a_rehearsal_have_this_wording(
     made: tuple[Path, DeckReport], tmp_path: Path
 ) -> None:

@@ -89,7 +89,6 @@ def test_slides_about_beam_nodes_or_drawings_have_no_dashboard() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.wording
 @pytest.mark.parametrize("number", WITH_CLUSTER)
 async def test_every_tab_opens_at_every_step_and_the_slide_stays_true(number: int) -> None:
     question = DECK.slides[number - 1].question
@@ -103,7 +102,6 @@ async def test_every_tab_opens_at_every_step_and_the_slide_stays_true(number: in
 
 
 @pytest.mark.long
-@pytest.mark.wording
 @pytest.mark.parametrize("number", WITH_CLUSTER)
 async def test_recorded_dashboard_is_read_only_and_never_live(number: int) -> None:
     async with open_slide(number, recording()) as app:
@@ -118,7 +116,6 @@ async def test_recorded_dashboard_is_read_only_and_never_live(number: int) -> No
 
 
 @pytest.mark.long
-@pytest.mark.wording
 @pytest.mark.parametrize("number", [slide.number for slide in DECK.slides if slide.cues])
 async def test_digits_are_refused_except_for_the_first_kill(number: int) -> None:
     async with open_slide(number, recording()) as app:

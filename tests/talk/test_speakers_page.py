@@ -150,7 +150,6 @@ async def test_every_command_parses() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(
     "answer", [answer for answer in ANSWERS if not answer.needs_elixir], ids=question_of
 )

@@ -21,7 +21,6 @@ from talk.written_steps import written_steps
 from tests.talk.recorded_results import extract_from_recording
 from tests.talk.small_decks import read
 
-pytestmark = pytest.mark.wording
 OWN_DECK = """\
 Pick a node, and I kill it
 ===

@@ -123,7 +123,6 @@ def test_each_written_figure_of_the_main_talk_is_on_its_slide() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_no_caption_needs_its_picture() -> None:
     """The piped talk and the notebook print the captions without the pictures."""
     captions = [

@@ -35,7 +35,6 @@ def footer(scene: Scene, width: int, screen: ScreenName = "overview") -> list[st
     return [f"{action.cap} {label}" for action, label in fitted]
 
 
-@pytest.mark.wording
 def test_footer_names_the_next_useful_action() -> None:
     assert footer(demo(QUIET), 118)[:4] == ["↑↓ node", "k kill", "w write a key", "o actions"]
     first_screen = paint_home(replace(demo(QUIET), tutorial=True, offers_talk=True), 80, 24)

@@ -23,8 +23,6 @@ from tui.dashboard.link_faults import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED
 from tui.dashboard.shortcuts import NOTHING_TO_COPY
 from tui.web import options
 
-pytestmark = pytest.mark.wording
-
 NOTICES = [
     (actions.BUSY, "Earlier faults are still being injected."),
     (actions.CANCELLED, "Cancelled."),

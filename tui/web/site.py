@@ -39,7 +39,7 @@ from cluster.util.errors import ExitStatus
 from tui.web.options import LOOPBACK, SiteOptions
 
 CSP_SELF: Final = "'self'"
-POLICY: Final = (  # verbatim
+POLICY: Final = (
     "default-src 'none'; script-src 'self'; style-src {styles}; font-src 'self'; "
     "img-src 'self' data:; connect-src 'self' ws://{host} wss://{host}; base-uri 'none'; "
     "form-action 'none'; frame-ancestors 'none'"
@@ -312,14 +312,14 @@ async def run_site(site_factory: Callable[[SiteOptions, socket.socket], Site]) -
         listener = web.TCPSite(runner, options.host.strip("[]"), options.port)
         await listener.start()
     except OSError as error:
-        print(f"error {find_exhaustion(error) or error.strerror or error}", flush=True)  # noqa: T201  # verbatim
+        print(f"error {find_exhaustion(error) or error.strerror or error}", flush=True)  # noqa: T201
         return 1
     # These errors occur when the host name cannot be encoded for the resolver.
     except (UnicodeError, ValueError):
-        print(f"error {options.host!r} is not a valid host name", flush=True)  # noqa: T201  # verbatim
+        print(f"error {options.host!r} is not a valid host name", flush=True)  # noqa: T201
         return 1
     port: int = runner.addresses[0][1]
-    print(f"port {port}", flush=True)  # noqa: T201  # verbatim
+    print(f"port {port}", flush=True)  # noqa: T201
     # The parent reads only one line. Discard further output, which would fill the pipe and block
     # the server.
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -97,7 +97,7 @@ class AsyncTransport:
         self._scheme = "https" if tls else "http"
         self._tls = client_context() if tls is True else tls or True
         self._stream_session: aiohttp.ClientSession | None = None
-        headers = {"Authorization": f"Bearer {token}"} if token else {}  # verbatim
+        headers = {"Authorization": f"Bearer {token}"} if token else {}
         self.session = aiohttp.ClientSession(
             connector=self._create_connector(CONNECTIONS_MAX),
             timeout=aiohttp.ClientTimeout(total=timeout_s, connect=timeout_s * CONNECT_SHARE),

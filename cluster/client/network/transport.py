@@ -179,7 +179,7 @@ class Transport:
         self._busy: set[HTTPConnection] = set()
         self._closed = False
         self._timeout_s = timeout_s
-        self._headers = {"Authorization": f"Bearer {token}"} if token else {}  # verbatim
+        self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         self._tls = client_context() if tls is True else tls or None
 
         class TimedResponse(HTTPResponse):

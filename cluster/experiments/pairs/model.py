@@ -115,7 +115,7 @@ class ExperimentRecord(Struct, frozen=True):
 _PREFIXES: Final[dict[DesignVariant, str]] = {
     "wrong": "wrong way: ",
     "right": "right way: ",
-}  # verbatim
+}
 """Prefix of a progress line for each variant. Progress crosses process boundaries as plain strings.
 """
 

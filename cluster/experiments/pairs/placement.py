@@ -230,7 +230,7 @@ def compare_key_balance(run: ExperimentRun, key_count: int = KEYS) -> Experiment
         run, "right", NODES, replace(QUIET, ring=replace(DEMO.ring, replicas=1))
     )
     cluster.log_step(f"the partition table distributes the same {key_count:,} keys")
-    rng = Random(f"{run.seed}/keys and tokens")  # verbatim
+    rng = Random(f"{run.seed}/keys and tokens")
     hashes = sorted(rng.randrange(CIRCLE) for _ in range(key_count))
     one_token = [_token_max_to_mean_load(hashes, 1, rng) for _ in range(DRAWS)]
     many_tokens = [_token_max_to_mean_load(hashes, MANY, rng) for _ in range(DRAWS)]

@@ -173,7 +173,7 @@ def _measure_merge_after_split(
         instances = quiz.running_instances(ROOM)
         return any(node in side and process.status == "serving" for node, process in instances)
 
-    rng = Random(f"{run.seed}/random twin")  # verbatim
+    rng = Random(f"{run.seed}/random twin")
     minority = _choose_minority_nodes(cluster, rng)
     majority = tuple(name for name in cluster.expected if name not in minority)
     network.partition(tuple(map(NodeId, minority)), tuple(map(NodeId, majority)))

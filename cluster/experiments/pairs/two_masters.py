@@ -183,7 +183,7 @@ class _SplitBrainRun:
         cluster.wait(cluster.has_one_master, AGREED_WITHIN_US, "all nodes follow one master")
         master = cluster.node("n1").policy.rule().master
         cluster.log_step(f"all nodes follow master {master}")
-        self._rng = Random(f"{run.seed}/split and clients")  # verbatim
+        self._rng = Random(f"{run.seed}/split and clients")
         others = [name for name in founders if name != master]
         minority = (master, self._rng.choice(others))
         self._sides = (minority, tuple(name for name in others if name not in minority))
@@ -226,7 +226,7 @@ class _SplitBrainRun:
         world.after(EVERY_US, lambda: self._write_and_schedule_next(side_index))
         number = len(self._operations) + 1
         node = self._rng.choice(self._sides[side_index])
-        key, value = f"answer {number}", f"of {node}"  # verbatim
+        key, value = f"answer {number}", f"of {node}"
         op = ClientOperation(
             number, side_index, "write", key, world.now, value=value, node=NodeId(node)
         )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-_LABELS: Final = {  # verbatim
+_LABELS: Final = {
     "copying from": "syncing from",
     "its master's link": "master link",
     "behind its master": "replication lag",
@@ -22,7 +22,7 @@ _LABELS: Final = {  # verbatim
     "also runs": "cluster libraries",
     "not understood": "unreadable replies",
 }
-_PREFIXES: Final = {"moves to ": "migrating to ", "moves from ": "importing from "}  # verbatim
+_PREFIXES: Final = {"moves to ": "migrating to ", "moves from ": "importing from "}
 
 
 def display_label(label: str) -> str:

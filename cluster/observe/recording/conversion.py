@@ -54,7 +54,7 @@ FINDING_FIELDS_SINCE: Final[Release] = (0, 2)
 REFOLDED_FACTS_MAX: Final = 60_000
 """Maximum number of earlier facts that are folded to restore the episodes of a stored view."""
 
-_RECORDER: Final = re.compile(r"masterless (\d{1,9})\.(\d{1,9})")  # verbatim
+_RECORDER: Final = re.compile(r"masterless (\d{1,9})\.(\d{1,9})")
 _Report = TypeVar("_Report", SnapshotTaken, PulseReported)
 
 
@@ -121,7 +121,7 @@ class Conversion:
 
 # --- the state of a node ---------------------------------------------------------------------------
 
-_DISK_FULL: Final = "the disk is full"  # verbatim
+_DISK_FULL: Final = "the disk is full"
 
 
 def _convert_node(node: NodeView) -> NodeView:
@@ -182,7 +182,7 @@ def _convert_recent(recent: RecentOperations) -> RecentOperations:
 
 # --- events ----------------------------------------------------------------------------------------
 
-_SECRET_ERROR_CODES: Final = {  # verbatim
+_SECRET_ERROR_CODES: Final = {
     "speaks in clear, and this node has a secret": "unencrypted",
     "knows another secret than this node": "other-secret",
     "speaks under a secret, and this node has none": "no-secret",
@@ -190,13 +190,13 @@ _SECRET_ERROR_CODES: Final = {  # verbatim
     "sent something that came before": "replayed",
 }
 """The `cluster.protocol.wire.SealErrorCode` for each message of release 0.1."""
-_EVERYONE: Final = "everyone"  # verbatim
+_EVERYONE: Final = "everyone"
 _FAULT_RULES: Final = {
-    "loss": re.compile(r"(\d{1,9})% loss with ([^;]+)"),  # verbatim
-    "delay": re.compile(r"(\d{1,9}) ms delay to ([^;]+)"),  # verbatim
+    "loss": re.compile(r"(\d{1,9})% loss with ([^;]+)"),
+    "delay": re.compile(r"(\d{1,9}) ms delay to ([^;]+)"),
 }
 _KEY_LABEL_CHARACTERS_MAX: Final = 40
-_SPLIT: Final = "the cluster is split"  # verbatim
+_SPLIT: Final = "the cluster is split"
 
 
 def _convert_drop(drop: MessageDropped) -> MessageDropped:
@@ -268,9 +268,9 @@ _RENAMED_SCREENS: Final = {
     "flow": "messages",
     "plots": "metrics",
 }
-_CLIENTS_SERVED: Final = "All is answered; "  # verbatim
-_ONGOING: Final = re.compile(r"\bholds? ")  # verbatim
-_STEP_DETAIL: Final = re.compile(r" at |, else ")  # verbatim
+_CLIENTS_SERVED: Final = "All is answered; "
+_ONGOING: Final = re.compile(r"\bholds? ")
+_STEP_DETAIL: Final = re.compile(r" at |, else ")
 _FIRST_CLAUSE: Final = re.compile(r"^(?:[\w.@-]+, )*[^,;]*")
 """Matches a cause up to its first comma or semicolon, except for commas in a list of names."""
 
@@ -351,7 +351,7 @@ def with_episodes(
 
 # --- the experiment results of a rehearsal ---------------------------------------------------------
 
-_METRIC_CODES: Final = {  # verbatim
+_METRIC_CODES: Final = {
     "killed, until all know": "detection-kill",
     "stopped, until all know": "detection-pause",
 }

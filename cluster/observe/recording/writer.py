@@ -41,7 +41,7 @@ from cluster.observe.recording.rec_format import (
 from cluster.observe.view.model import ClusterView
 from cluster.runtime.system import sync_to_disk
 
-APP: Final = f"masterless {version.VERSION}"  # verbatim
+APP: Final = f"masterless {version.VERSION}"
 CLOCK: Final = "node+collector"
 """Value of the header's `clock` field: every fact has a time from both its node and the collector.
 """

@@ -22,7 +22,7 @@ fi
 case $1 in "Enter passphrase for "* | "The authenticity of host "*) exit 1 ;; esac
 printf %s "$1" >"$0.prompt"
 kill -KILL "$PPID"
-"""  # verbatim
+"""
 """Declines the prompts whose reply stays on this machine, and ends `ssh` at any other prompt."""
 
 

@@ -38,7 +38,7 @@ RAW: Final = "application/octet-stream"
 JSON_LINES: Final = "application/x-ndjson"
 COMMON_HEADERS: Final = {"Server": "masterless", "Cache-Control": "no-store"}
 """Headers of every response. Any write can outdate a response, so no browser or proxy may store one."""
-NO_SNIFF_HEADERS: Final = {  # verbatim
+NO_SNIFF_HEADERS: Final = {
     "X-Content-Type-Options": "nosniff",
     "Content-Security-Policy": "sandbox; default-src 'none'",
 }
@@ -150,7 +150,7 @@ def percent_decode(text: str, part_name: str) -> bytes:
     code "bad {part_name}".
     """
     if _BAD_ESCAPE.search(text):
-        code = f"bad {part_name}"  # verbatim
+        code = f"bad {part_name}"
         raise HttpError(
             400, code, "invalid percent-encoding: each % must be followed by two hexadecimal digits"
         )
@@ -177,7 +177,7 @@ def parse_choice(
     for option in choices:
         if option == text:
             return option
-    code = f"bad {name}"  # verbatim
+    code = f"bad {name}"
     raise HttpError(400, code, f"{name} must be one of {', '.join(choices)}")
 
 

@@ -75,7 +75,7 @@ def _warn_once(message: str) -> None:
 
 def token_header() -> dict[str, str]:
     token = read_env_token()
-    return {"Authorization": f"Bearer {token}"} if token else {}  # verbatim
+    return {"Authorization": f"Bearer {token}"} if token else {}
 
 
 def enable_tls() -> None:
@@ -86,9 +86,9 @@ def is_tls_enabled() -> bool:
     return bool(os.environ.get(TLS))
 
 
-REFUSES: Final = "refuses connections"  # verbatim
-HANGS: Final = "takes connections and does not answer"  # verbatim
-OVERLOADED: Final = "is overloaded with connections"  # verbatim
+REFUSES: Final = "refuses connections"
+HANGS: Final = "takes connections and does not answer"
+OVERLOADED: Final = "is overloaded with connections"
 """The ways in which a node's HTTP API fails. Facts store these values, so they never change."""
 _API_FAILURE_OF_KIND: Final[dict[FailureKind, str]] = {
     "refused": REFUSES,

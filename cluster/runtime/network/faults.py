@@ -133,7 +133,7 @@ class TransportFaults:
         ]
         descriptions += [
             f"{d // 1_000} ms delay to {_peer_label(p)}" for p, d in sorted(self._delay_us.items())
-        ]  # verbatim
+        ]
         return tuple(descriptions)
 
     def loss_or_delay_by_peer(self, kind: FaultKind) -> tuple[tuple[NodeId, int], ...]:

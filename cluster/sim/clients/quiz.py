@@ -169,7 +169,7 @@ class QuizClients(KeyClients):
         if entry.busy:
             return
         entry.busy = True
-        value = f"{'ABCD'[self._rng.randrange(4)]} answer {self._turn}"  # verbatim
+        value = f"{'ABCD'[self._rng.randrange(4)]} answer {self._turn}"
         entry.possible.add(value)
         op = self.history.begin_operation(
             key_index, "write", _key_name(key_index), self.now, value=value

@@ -52,7 +52,7 @@ from masterless.adapters.etcd.replies import (
 from masterless.adapters.http import HttpClient, HttpResponse
 
 TERMS: Final = ErrorMessageTerms("etcd member", "etcd")
-NO_PATH: Final = "no such path"  # verbatim
+NO_PATH: Final = "no such path"
 """The error with which a masterless node responds to etcd's paths."""
 STATUS: Final = "/v3/maintenance/status"
 MEMBERS: Final = "/v3/cluster/member/list"

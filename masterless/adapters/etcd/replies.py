@@ -35,7 +35,7 @@ class Alarm(NamedTuple):
 
 _ALARM: Final = re.compile(r"\s*(?:memberID:\s*(\d{1,20}))?\s*(?:alarm:\s*(-?\w{1,40}))?\s*")
 """An alarm in the protobuf text format, which omits a member ID of 0 and the type NONE."""
-NO_LEADER: Final = "etcdserver: no leader"  # verbatim
+NO_LEADER: Final = "etcdserver: no leader"
 
 
 class Status(Struct, rename="camel"):

@@ -61,7 +61,7 @@ _CERTIFICATE_ALERTS: Final = (
     "ALERT_CERTIFICATE_REVOKED", "ALERT_CERTIFICATE_UNKNOWN", "ALERT_UNSUPPORTED_CERTIFICATE",
 )  # fmt: skip
 """The endings of OpenSSL's codes for a server that rejects the client's certificate."""
-_ERROR_REPLIES: Final[dict[RedisErrorCode, tuple[str, ...]]] = {  # verbatim
+_ERROR_REPLIES: Final[dict[RedisErrorCode, tuple[str, ...]]] = {
     "cluster-disabled": ("cluster support disabled",),
     "no-permission": ("noperm",),
     "max-clients": ("max number of clients",),

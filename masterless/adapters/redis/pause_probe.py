@@ -84,7 +84,7 @@ class WritePauseProbe:
         except (OSError, ValueError, ErrorReply):  # The main connection reports such failures.
             return
         if isinstance(reply, ErrorReply):
-            self._is_denied = str(reply).startswith(("NOPERM", "ERR unknown"))  # verbatim
+            self._is_denied = str(reply).startswith(("NOPERM", "ERR unknown"))
         else:
             self._cleared = pause_stats
             self._sent_at = -inf if counts_only_pauses else self._sent_at

@@ -272,7 +272,7 @@ class SerfAgent:
                 return
             if fact is not None:
                 self._on_fact(fact)
-            if fact is not None or "serf: EventMember" in line:  # verbatim
+            if fact is not None or "serf: EventMember" in line:
                 self._on_change()
 
     def _wrong_protocol_error(self) -> SerfError:

@@ -74,7 +74,7 @@ FUNCTION_words() {
     FUNCTION "$1" "$word" "$3"
     [[ $word != *:* ]] || COMPREPLY=("${COMPREPLY[@]#"${word%:*}:"}")
 }
-"""  # verbatim
+"""
 
 
 def add_help_commands(commands: Commands) -> None:
@@ -324,7 +324,7 @@ def _patch_colon_completion(script: str) -> str:
     """Patch the bash completion script that shtab generates, so that HOST:PORT is completed as one
     word. By default, bash splits words at a colon.
     """
-    registration = "complete -o bashdefault -F "  # verbatim
+    registration = "complete -o bashdefault -F "
     functions, registered, name = script.rstrip().rpartition(registration)
     function, _, command = name.partition(" ")
     around = BASH_WORDS.replace("FUNCTION", function)

@@ -47,9 +47,7 @@ FIRST_REPORTS_S: Final = 10.0
 """Longest wait of `inspect` for the nodes' first reports, in seconds."""
 _PICTURE_WIDTH: Final = 100
 """Most columns of a line of a picture, including its time."""
-FAILURE_EXAMPLE: Final = (
-    f"{PROGRAM} demo --plain --inject 2 kill n4 --inject 9 start n4"  # verbatim
-)
+FAILURE_EXAMPLE: Final = f"{PROGRAM} demo --plain --inject 2 kill n4 --inject 9 start n4"
 
 LinePrinter = Callable[[str], None]
 

@@ -269,7 +269,7 @@ def page(
 {script}</script>
 </body>
 </html>
-"""  # verbatim
+"""
 
 
 def _with_headings(slide: Slide, deck: Deck) -> Slide:

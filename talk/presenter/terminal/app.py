@@ -36,7 +36,7 @@ KEY_COMMANDS: Final[dict[str, PresenterCommand]] = {
 
 
 class PresenterApp(FullScreenApp):
-    CSS = "Screen { background: #121212; overflow: hidden; }"  # verbatim
+    CSS = "Screen { background: #121212; overflow: hidden; }"
     BINDINGS: ClassVar[list[BindingType]] = [
         *(
             Binding(keys, f"ask('{do}')", show=False, priority=True)

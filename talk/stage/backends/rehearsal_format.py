@@ -11,8 +11,8 @@ from talk.deck.model import Slide
 
 KIND: Final = "talk"
 """The kind of the marks that a rehearsal writes to the recording."""
-RENEWED: Final = "another cluster"  # verbatim
-LEFT: Final = "slide left"  # verbatim
+RENEWED: Final = "another cluster"
+LEFT: Final = "slide left"
 
 
 def slide_names(slides: Sequence[Slide]) -> list[str]:
@@ -20,7 +20,7 @@ def slide_names(slides: Sequence[Slide]) -> list[str]:
     seen: Counter[str] = Counter()
     unique_names: list[str] = []
     for slide in slides:
-        title = slide.title or "(no title)"  # verbatim
+        title = slide.title or "(no title)"
         seen[title] += 1
         unique_names.append(title if seen[title] == 1 else f"{title} ({seen[title]})")
     return unique_names

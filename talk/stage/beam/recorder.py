@@ -10,7 +10,7 @@ from typing import Final
 
 from talk.stage.beam.processes import BeamNodes
 
-RECORDED_COMMANDS: Final = (  # verbatim
+RECORDED_COMMANDS: Final = (
     (1.5, "crash room-7"),
     (1.5, "crash room-11"),
     (6.0, "crash room-12"),
@@ -41,7 +41,7 @@ RECORDED_COMMANDS: Final = (  # verbatim
     (90.0, "pause n2"),
 )
 """The commands to record, as (seconds to keep recording once it is done, command)."""
-FINAL_COMMANDS: Final = (  # verbatim
+FINAL_COMMANDS: Final = (
     (30.0, "final"),
     (10.0, "kill n3"),
     (0.5, "restart n3"),
@@ -52,8 +52,8 @@ FINAL_COMMANDS: Final = (  # verbatim
 )
 SPLIT_SIDES: Final = ("n4,n5", "n1,n2")
 """The small sides that a deck can split off without Elixir. Each has its own recorded run."""
-IDLE_COMMANDS: Final = ((1.0, "idle"), (1.0, "kill n3"), (1.0, "restart n3"))  # verbatim
-MERGE_COMMANDS: Final = ((1.0, "diverge"), (2.0, "merge"))  # verbatim
+IDLE_COMMANDS: Final = ((1.0, "idle"), (1.0, "kill n3"), (1.0, "restart n3"))
+MERGE_COMMANDS: Final = ((1.0, "diverge"), (2.0, "merge"))
 
 
 async def record_final_design() -> None:

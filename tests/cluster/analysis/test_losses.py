@@ -291,7 +291,6 @@ def test_lost_writes_and_stale_reads_match_the_pairwise_definition(
     assert sorted(s.read.number for s in made.find_stale_reads()) == sorted(stale_reads)
 
 
-@pytest.mark.wording
 def test_wording_of_unexplained_values() -> None:
     history = key_history(
         refused(write("a", 0, 10)), read(20, 30, "a", "b", "x"), write("b", 40, 50)

@@ -134,7 +134,6 @@ def test_simulated_trace_has_gapless_clocks_and_sends_precede_receives() -> None
     assert joined > 100
 
 
-@pytest.mark.wording
 def test_wording_of_events() -> None:
     facts = [
         fact("n1", 1, 1, sent(1, "n2")),

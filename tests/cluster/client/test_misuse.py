@@ -58,7 +58,6 @@ def test_client_rejects_invalid_option(
         ("subscribe", ("t",), {"timeout": -1}, ValueError, "timeout"),
     ],
 )
-@pytest.mark.wording
 async def test_request_rejects_invalid_argument(
     method: str, arguments: tuple[Any, ...], options: dict[str, Any], error: Any, name: str
 ) -> None:
@@ -89,7 +88,6 @@ async def test_request_rejects_invalid_argument(
         (masterless.Recording, "path", None, TypeError),
     ],
 )
-@pytest.mark.wording
 def test_invalid_argument_is_named(function: Any, name: str, value: Any, error: Any) -> None:
     with pytest.raises(error, match=name[:4]):
         function(**{name: value})
@@ -113,7 +111,6 @@ def test_closed_client_sends_nothing() -> None:
                     method("k")
 
 
-@pytest.mark.wording
 def test_async_client_rejects_a_second_event_loop() -> None:
     with refusing_address() as address, asyncio.Runner() as first:
         client = AsyncClient(address)

@@ -8,7 +8,6 @@ from masterless import RequestError, Simulation
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("architecture", ["masterless", "failover", "majority"])
 def test_plain_value_becomes_a_counter_after_a_delete(architecture) -> None:
     client = Simulation(3, architecture=architecture).client()

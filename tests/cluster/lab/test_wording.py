@@ -16,8 +16,6 @@ from cluster.lab.processes import ANY_PORT, NodeLaunchOptions, _start_failure_me
 from cluster.values.members import NodeId
 from tests.cluster.runtime.wording import assert_wording, error_text
 
-pytestmark = pytest.mark.wording
-
 N1, N2 = NodeId("n1"), NodeId("n2")
 
 

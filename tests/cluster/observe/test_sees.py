@@ -9,8 +9,6 @@ import pytest
 from cluster.observe.wording.sees import sees_texts
 from cluster.values.members import ALIVE, DEAD, SUSPECT, MemberState
 
-pytestmark = pytest.mark.wording
-
 
 def test_a_live_peer_is_never_counted() -> None:
     assert sees_texts(ALIVE, 1, ["n8"]) == ("n8 alive", "n8 up", "alive", "up")

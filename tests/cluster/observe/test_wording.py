@@ -16,7 +16,6 @@ from tests.cluster.observe.scenarios import SCENARIOS
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
 
-pytestmark = pytest.mark.wording
 EXPECTED = Path(__file__).with_name("wording.txt")
 
 

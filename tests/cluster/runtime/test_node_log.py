@@ -19,7 +19,6 @@ from tests.cluster.protocol.membership.lone_node import claim
 from tests.cluster.runtime.soon import soon
 
 
-@pytest.mark.wording
 def test_saved_member_is_not_logged_as_alive() -> None:
     def message(via) -> str:
         payload = MemberChanged(claim("n2"), None, via, "n1")

@@ -191,7 +191,6 @@ def test_guarded_node_exits_when_stdin_closes(
 @pytest.mark.slow
 @pytest.mark.smoke
 @pytest.mark.real
-@pytest.mark.wording
 def test_wording_of_the_first_and_last_log_lines(
     guarded_run: tuple[int, dict[str, Any], list[str]],
 ) -> None:

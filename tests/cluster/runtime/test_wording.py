@@ -37,8 +37,6 @@ from tests.cluster.runtime.network.linked_nodes import exchanges, ping, raw
 from tests.cluster.runtime.soon import soon
 from tests.cluster.runtime.wording import assert_wording, error_text
 
-pytestmark = pytest.mark.wording
-
 GOLDEN = Path(__file__).with_name("golden")
 
 

@@ -13,8 +13,6 @@ from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START, World
 from cluster.values.fault_actions import FaultAction, parse_fault
 
-pytestmark = pytest.mark.wording
-
 RESPONSES = [
     (parse_fault("undo"), "nothing to undo"),
     (parse_fault("kill n2"), "killed n2"),

@@ -31,7 +31,6 @@ class Order(Struct):
         ('{"names": 1}', "Expected `array`, got `int` - at `$.names`"),
     ],
 )
-@pytest.mark.wording
 def test_validation_error_describes_the_limit(body: str, said: str) -> None:
     with pytest.raises(UNDECODABLE) as caught:
         msgspec.json.decode(body, type=Order)

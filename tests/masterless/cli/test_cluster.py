@@ -213,7 +213,6 @@ def test_room_is_reachable_from_any_node_and_listed_on_its_host(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_up_says_how_to_stop_it() -> None:
     with open_terminal(*COMMAND, "up", "1", job_control=True) as terminal:
         assert "n1" in terminal.see("Ctrl-C")

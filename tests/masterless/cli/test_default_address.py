@@ -99,7 +99,6 @@ def test_a_cluster_runs_unlisted_if_the_file_cannot_be_written(listing: ClusterL
     assert (listing.first_address, running_clusters()) == ("127.0.0.1:1", [])
 
 
-@pytest.mark.wording
 @pytest.mark.usefixtures("no_requests")
 def test_status_says_why_it_has_found_no_cluster(
     listing: ClusterListing, capsys: pytest.CaptureFixture[str]

@@ -158,7 +158,6 @@ def test_arguments_after_double_dash_are_not_options(words: str, taken: dict[str
         (["overlay"], "requires an interactive terminal"),
     ],
 )
-@pytest.mark.wording
 def test_closed_stdin_gives_a_one_line_error(words: list[str], message: str) -> None:
     """Cron and some service managers start commands with standard input closed."""
     closed = [

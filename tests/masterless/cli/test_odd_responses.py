@@ -40,7 +40,7 @@ def serving(body: bytes, length: int = 0) -> Generator[str]:
 def exit_status(*arguments: str) -> int:
     command = [sys.executable, str(PROGRAM), *arguments]
     result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=50)
-    assert "Traceback" not in result.stderr  # verbatim
+    assert "Traceback" not in result.stderr
     return result.returncode
 
 

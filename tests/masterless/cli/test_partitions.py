@@ -100,7 +100,9 @@ def test_piped_demo_has_64_partitions(start: Mock, monkeypatch: pytest.MonkeyPat
 def test_demo_that_returns_from_the_talk_keeps_its_partitions(
     command: str, partitions: int, start: Mock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("masterless.cli.commands.talk.present_part", AsyncMock(return_value=Activity.DEMO))
+    monkeypatch.setattr(
+        "masterless.cli.commands.talk.present_part", AsyncMock(return_value=Activity.DEMO)
+    )
     start.side_effect = [Activity.TALK, 0]
     masterless.main(command.split())
     assert [partitions_of(call.args[0]) for call in start.call_args_list] == [partitions] * 2

@@ -19,8 +19,6 @@ from tests.system.truth.drill.cluster import DrillCluster, Vantage
 from tests.system.truth.runs.late_observer import Schedule
 from tui.dashboard.link_faults import LinkFaultInjector
 
-pytestmark = pytest.mark.wording
-
 
 @pytest.fixture(params=["https://localhost:7500", "https://[::1]:7500", "localhost:7500"])
 def address(request, monkeypatch) -> str:

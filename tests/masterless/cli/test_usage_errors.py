@@ -156,7 +156,6 @@ def test_invalid_address_offers_the_schemes_that_the_command_accepts(capsys, com
     assert "redis://" in usage_error(capsys, f"{command} nowhere!")
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("typed", "meant"),
     [
@@ -171,7 +170,6 @@ def test_error_names_what_the_user_probably_meant(capsys, typed: str, meant: str
     assert meant in usage_error(capsys, typed)
 
 
-@pytest.mark.wording
 def test_ring_suggests_its_key_option_only_for_a_word_after_the_address(capsys) -> None:
     assert "--key" in usage_error(capsys, "ring 127.0.0.1:1 greeting")
     assert "--key" not in usage_error(capsys, "ring 127.0.0.1:1 --unheard-of")

@@ -58,8 +58,6 @@ from tests.tui.story import (
     view_at,
 )
 
-pytestmark = pytest.mark.wording
-
 N3, N4 = NodeId("n3"), NodeId("n4")
 
 

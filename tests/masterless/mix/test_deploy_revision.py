@@ -193,7 +193,6 @@ async def test_unusable_revision_is_rejected(
     assert raised.value.kind == kind
 
 
-@pytest.mark.wording
 async def test_an_empty_revision_is_named_as_empty(tmp_path: Path) -> None:
     """A script passes an empty value if its shell variable is unset."""
     async with lab_for(write_project(tmp_path)) as lab:

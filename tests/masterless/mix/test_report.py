@@ -103,7 +103,6 @@ def test_violated_invariant_fails() -> None:
     assert codes(result) == ["invariant-violated"]
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("checked", [0, 9])
 def test_audit_line_names_every_kind_of_problem(checked: int) -> None:
     sound = fault_result(replace(AUDIT, checked=checked), 0)
@@ -113,7 +112,6 @@ def test_audit_line_names_every_kind_of_problem(checked: int) -> None:
     assert describe_audit(refusing).endswith("; writes still failed.")
 
 
-@pytest.mark.wording
 def test_report_begins_with_the_failure_and_states_the_baseline_once() -> None:
     serving = compare({N1: SERVED}, baseline={N1: SERVED})
     baseline = replace(fault_result(replace(AUDIT, fault=""), 0), serving=serving)
@@ -218,7 +216,6 @@ def test_complete_audit_passes(strict: bool) -> None:
     assert print_check_result(require_evidence(COMPLETE, strict=strict), as_json=True) == 0
 
 
-@pytest.mark.wording
 def test_last_line_says_what_data_was_checked() -> None:
     assert summary_lines(PASSED)[-1].startswith("No data was checked.")
     assert "    defmodule Workload do" in summary_lines(PASSED)

@@ -83,7 +83,6 @@ def conflict(*problems: DeployProblem) -> RollbackResult:
     )
 
 
-@pytest.mark.wording
 def test_failure_names_its_direction_and_counts_all_occurrences() -> None:
     rollback = conflict(crash("KeyError", 1), crash("MatchError", 7), crash("KeyError", 214))
     result = with_failures(replace(UPGRADED, rollback=rollback), rollback.failures)
@@ -93,14 +92,12 @@ def test_failure_names_its_direction_and_counts_all_occurrences() -> None:
     assert "rollback" in result.error
 
 
-@pytest.mark.wording
 def test_passed_check_shows_the_errors_of_its_rollback() -> None:
     summary = "\n".join(summary_lines(replace(UPGRADED, rollback=conflict(crash("KeyError", 3)))))
     assert all(text in summary for text in ("KeyError was logged 3 times", "--strict", "Passed"))
     assert "Failed" not in summary
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("saw_all_errors", [False, True])
 def test_absence_of_errors_is_claimed_only_if_all_were_visible(saw_all_errors: bool) -> None:
     assert UPGRADED.deploy is not None
@@ -108,7 +105,6 @@ def test_absence_of_errors_is_claimed_only_if_all_were_visible(saw_all_errors: b
     assert ("no new kind of logged error" in "\n".join(summary_lines(result))) == saw_all_errors
 
 
-@pytest.mark.wording
 def test_verdict_of_a_pass_warns_only_about_a_rollback_with_problems() -> None:
     failed = summary_lines(replace(UPGRADED, rollback=conflict(crash("KeyError", 3))))
     assert "Warning: The rollback had errors" in "\n".join(failed).partition("Passed:")[2]
@@ -116,7 +112,6 @@ def test_verdict_of_a_pass_warns_only_about_a_rollback_with_problems() -> None:
     assert "Warning" not in "\n".join(passed)
 
 
-@pytest.mark.wording
 def test_absence_of_failed_writes_is_claimed_only_with_a_workload() -> None:
     for lines in (summary_lines(UPGRADED), report_lines(UPGRADED)):
         assert "The upgrade caused no new kind of logged error." in lines

@@ -270,7 +270,6 @@ async def test_the_comparison_can_be_run_without_a_keyboard() -> None:
         await visit.until(lambda: visit.shows("Availability", SIZES[1]))
 
 
-@pytest.mark.wording
 def test_a_lesson_names_a_tab_without_its_shortcut() -> None:
     blocks = [
         b for lesson in open_lessons() for s in lesson.steps for b in (*s.text, *s.explanation)

@@ -55,7 +55,6 @@ def test_every_spelling_of_zero_is_a_time(time: str) -> None:
     assert parse_fault_plan([[time, "heal"]], SECOND) == [PlannedFault(0, "heal")]
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("option", "expected"),
     [
@@ -73,7 +72,6 @@ def test_errors_concern_faults(option: str, expected: str) -> None:
     assert expected in error_of(option)
 
 
-@pytest.mark.wording
 def test_example_of_a_one_way_cut_survives_a_shell() -> None:
     example = error_of("2 cut n1").rpartition("--inject ")[2]
     assert shlex.split(example) == ["2", "cut n1 > n2"]

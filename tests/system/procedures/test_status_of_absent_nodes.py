@@ -68,7 +68,6 @@ def test_node_without_a_vote_can_leave_a_majority_cluster() -> None:
     assert nodes.status("n1", "--strict") == 0
 
 
-@pytest.mark.wording
 def test_wait_does_not_take_an_absent_founder_for_one_without_a_vote() -> None:
     nodes = SimulatedDeployment(Setup("majority", profile="demo", partitions=8))
     nodes.start("n1", "n2")

@@ -271,7 +271,6 @@ def test_key_list_names_a_failed_handshake(cluster: TlsCluster) -> None:
     assert unread["n2"].endswith(FAILURE_TABLE["expired"].text)
 
 
-@pytest.mark.wording
 def test_advice_covers_the_causes_that_a_handshake_cannot_tell_apart(cluster: TlsCluster) -> None:
     cluster.install("n2", cluster.expired_ca.issue())
     assert "SSL_CERT_FILE" in cluster.run("status", cluster.url("n2"), "--json", status=3)
@@ -280,7 +279,6 @@ def test_advice_covers_the_causes_that_a_handshake_cannot_tell_apart(cluster: Tl
     assert "another host might be responding" in unwrapped
 
 
-@pytest.mark.wording
 def test_recovery_panel_does_not_deny_an_expired_certificate(cluster: TlsCluster) -> None:
     def recovery_text() -> str:
         view, _ = cluster.health()

@@ -22,7 +22,6 @@ LINE = re.compile(r"\d\d:\d\d:\d\d\.\d{3}  (--|n\d+|cluster)  \S.*")
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_a_plain_demo_prints_dated_lines_and_ends_with_an_audit(tmp_path: Path) -> None:
     ran = subprocess.run(
         [*COMMAND, "demo", "--plain", "--nodes", "3", "--seed", "7", "--for", "3s"],
@@ -43,7 +42,6 @@ def test_a_plain_demo_prints_dated_lines_and_ends_with_an_audit(tmp_path: Path) 
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_pending_events_are_printed_before_the_audit(monkeypatch) -> None:
     monkeypatch.setattr(plain, "PERIOD_S", 3_600)  # Every event is still pending at the end.
     lines: list[str] = []
@@ -86,7 +84,6 @@ def test_the_commands_that_a_piped_demo_prints_work(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_ctrl_c_ends_a_plain_demo_silently(tmp_path: Path) -> None:
     with subprocess.Popen(
         [*COMMAND, "demo", "--plain", "--nodes", "3"],
@@ -105,7 +102,6 @@ def test_ctrl_c_ends_a_plain_demo_silently(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("arguments", "status", "report"),
     [
@@ -131,7 +127,6 @@ def test_a_scripted_demo_ends_with_its_stages_and_an_audit(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_demo_and_a_timed_inspect_open_with_the_ownership(tmp_path: Path) -> None:
     environment = {**os.environ, "TMPDIR": str(tmp_path)}
     command = [*COMMAND, "demo", "--nodes", "3", "--for", "60"]

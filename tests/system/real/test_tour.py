@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.wording]
+pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 COMMAND = [sys.executable, str(Path(__file__).parents[3] / "masterless/__main__.py")]
 STAGES = "Silent,Suspect,Dead,Keep hints,Rejoin,Hinted handoff,Anti-entropy,Converged"

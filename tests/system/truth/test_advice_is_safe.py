@@ -45,7 +45,6 @@ def screen_text(observer: LateObserver, screen: str) -> str:
     return "\n".join(paint_screen(screen, scene, 120, 36).lines())
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("side", ["n1", "n2"])
 def test_the_warning_names_the_nodes_whose_writes_the_heal_discards(side) -> None:
     observer = failover_after(("split", side), 6)
@@ -57,7 +56,6 @@ def test_the_warning_names_the_nodes_whose_writes_the_heal_discards(side) -> Non
     assert named == lost_keys(observer, "n1", "n2", "n3") != []
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("obeys", [False, True])
 def test_the_warning_about_a_paused_master_keeps_the_writes(obeys) -> None:
     observer = failover_after(("pause", "n1"), 5)
@@ -69,7 +67,6 @@ def test_the_warning_about_a_paused_master_keeps_the_writes(obeys) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.wording
 @pytest.mark.parametrize(("waited_s", "facts_max"), [(5, 100_000), (25, 100_000), (25, 12)])
 def test_every_output_reports_the_discarded_writes(waited_s, facts_max) -> None:
     observer = failover_after(("split", "n1"), 6, facts_max=facts_max)
@@ -91,7 +88,6 @@ def test_every_output_reports_the_discarded_writes(waited_s, facts_max) -> None:
         assert "recovered" not in text
 
 
-@pytest.mark.wording
 def test_only_the_advice_for_a_demo_mentions_its_keys() -> None:
     observer = LateObserver(Schedule([("kill", "n3"), 3], nodes=3))
     status = observer.status()
@@ -131,7 +127,6 @@ def test_failures_that_have_ended_are_not_reported_as_present() -> None:
     assert [n.subcode for n in report.notices if n.word == "client-effect"] == []
 
 
-@pytest.mark.wording
 def test_forgotten_node_has_not_returned_empty() -> None:
     observer = LateObserver(Schedule([("kill", "n3"), 4], nodes=4))
     observer.world.ask("n1", ForgetCommand(("n3",)), lambda _response: None)

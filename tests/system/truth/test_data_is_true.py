@@ -19,7 +19,6 @@ from tests.system.truth.runs.scenarios import (
     draw_wipes,
 )
 
-pytestmark = pytest.mark.wording
 QUICK_EXAMPLES = ("one-replica", "two-workers")
 
 

@@ -40,7 +40,6 @@ def test_majority_that_a_minority_forgot_stays_in_the_view(restart: list) -> Non
         assert any(each.alarm for each in assess_health(view, observer.now).findings)
 
 
-@pytest.mark.wording
 def test_advice_blames_the_forget_and_not_the_network() -> None:
     observer = forget_during_split(MINORITY, MAJORITY)
     observer.play([("heal",), 20])
@@ -83,7 +82,6 @@ def test_view_knows_whether_restarted_nodes_will_overrule_a_forget(
     assert bool(conflict.overruling) == has_survived
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("forgotten", "steps"),
     [(MAJORITY, restarts(*MAJORITY)), (("n5",), [("heal",), 25])],
@@ -100,7 +98,6 @@ def test_no_advice_blames_a_firewall_for_a_forget(forgotten: tuple[str, ...], st
     assert "news-spreading" not in codes
 
 
-@pytest.mark.wording
 def test_last_node_is_told_how_to_recover_the_nodes_that_it_forgot() -> None:
     observer = LateObserver(Schedule([("kill", "n2"), ("kill", "n3"), 12], nodes=3))
     observer.world.ask("n1", ForgetCommand(("n2", "n3")), lambda _response: None)

@@ -24,8 +24,6 @@ from tui.dashboard.key_tab.key_inspector import KeyInspector
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 
-pytestmark = pytest.mark.wording
-
 SIZES = (80, 24), (120, 36)
 
 

@@ -67,7 +67,6 @@ def test_reported_cuts_do_not_explain_a_node_that_has_stopped() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [(120, 36), (80, 24)])
 def test_a_failure_that_has_left_the_history_is_called_older(size) -> None:
     observer = LateObserver(Schedule([("kill", "n3"), 20], nodes=4, facts_max=12))

@@ -14,7 +14,6 @@ from tests.system.truth.judges.liveness_checks import LATE_MAX_US, Observer, Ove
 from tests.system.truth.runs.scenarios import Scenario
 from tests.system.truth.runs.schedules import Schedule, draw_schedule
 
-pytestmark = pytest.mark.wording
 OBSERVERS: tuple[Observer, ...] = ("demo", "inspect", "inspect of the demo")
 EVERY_NODE = "n1", "n2", "n3", "n4", "n5"
 

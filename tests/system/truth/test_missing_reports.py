@@ -87,7 +87,6 @@ def test_late_inspect_denies_no_transfer() -> None:
     assert {(each.meaning.kind, each.meaning.count) for each in marks} == {("replicas copied", 0)}
 
 
-@pytest.mark.wording
 def test_late_inspect_denies_no_repair() -> None:
     observer = LateObserver(Schedule([("kill", "n2"), 2]))
     for number in range(60):
@@ -112,7 +111,6 @@ def test_rebuild_has_a_total_only_if_every_node_reports() -> None:
         assert {each.meaning.count for each in marks if each.node is None} == {total}
 
 
-@pytest.mark.wording
 def test_hints_of_the_readable_nodes_are_a_lower_bound() -> None:
     cluster = SlowlyConnected(20, "n3").run("kill n2", 8, "start n2", 4)
     assert any(isinstance(f.payload, HintsDelivered) for f in cluster.facts if f.node == "n3")

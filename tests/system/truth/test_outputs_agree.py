@@ -20,7 +20,6 @@ from tests.system.truth.runs.scenarios import (
     with_packet_loss,
 )
 
-pytestmark = pytest.mark.wording
 NETWORK_FAULTS = {
     "loss": Scenario(("lose 40%", 3), partitions=16),
     "outage": Scenario(("kill n2", 1, "isolate n3", 3), nodes=3, partitions=16),

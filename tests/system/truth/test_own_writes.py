@@ -134,7 +134,6 @@ def write_to_one_disk() -> tuple[User, str, str]:
     return user, only, other
 
 
-@pytest.mark.wording
 def test_write_on_a_wiped_disk_is_lost_until_the_user_writes_again() -> None:
     user, only, other = write_to_one_disk()
     assert user.check == ("pending", "0 of 2 lost")

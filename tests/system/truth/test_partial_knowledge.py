@@ -57,7 +57,6 @@ def test_replicas_are_not_counted_while_the_gained_partitions_are_unknown() -> N
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_split_that_only_one_side_remembers_is_not_called_a_failure() -> None:
     steps = [("split", "n3"), 5, ("heal",), 4, *restarts("n2", "n3")]
     observer = LateObserver(Schedule(steps, nodes=3))
@@ -77,7 +76,6 @@ def test_request_from_before_the_last_stream_opened_is_no_example() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_partitions_that_fallbacks_serve_are_not_below_quorum() -> None:
     observer = LateObserver(Schedule([("kill", "n2"), ("kill", "n5"), 4]))
     text = overview(Scene(observer.dashboard(), observer.now))
@@ -86,7 +84,6 @@ def test_partitions_that_fallbacks_serve_are_not_below_quorum() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_node_that_waits_for_its_seeds_creates_and_copies_nothing() -> None:
     steps = [("kill", "n1"), ("kill", "n2"), ("kill", "n3"), ("wipe", "n3"), ("start", "n3"), 2]
     observer = LateObserver(Schedule(steps, nodes=3))
@@ -107,7 +104,6 @@ def test_pause_of_the_workload_is_a_gap() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_status_mentions_the_comparison_that_a_restarted_node_awaits() -> None:
     simulation = Simulation(5, seed=1, config=PROFILES["lan"])
     simulation.kill("n3")

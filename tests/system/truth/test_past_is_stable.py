@@ -79,7 +79,6 @@ def _accuses_n3(fact: Fact) -> bool:
     return isinstance(payload, SnapshotTaken) or affected_member(payload) == "n3"
 
 
-@pytest.mark.wording
 def test_recovery_without_a_witness_is_a_lower_bound() -> None:
     observer = LateObserver(Schedule(restart("n3"), nodes=3))
     (whole,) = listed(observer).incidents
@@ -124,7 +123,6 @@ def test_finished_incident_does_not_stretch_when_the_successor_stops(architectur
         assert elections == is_elected * [(successor, 0, NOT_MEASURED)]
 
 
-@pytest.mark.wording
 def test_stages_without_a_bound_have_no_time() -> None:
     observer = LateObserver(Schedule([], nodes=3, architecture="majority"))
     observer.play(restart(master_of(observer)))
@@ -169,7 +167,6 @@ def test_old_gossip_that_a_resumed_node_reads_is_no_split(down_s: int) -> None:
         assert [each.sides for each in found if each.subject == "n3"] == [()]
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("architecture", ["majority", "masterless"])
 def test_alarm_does_not_call_a_dead_member_removed(architecture) -> None:
     observer = LateObserver(Schedule([("kill", "n1"), 11], nodes=3, architecture=architecture))
@@ -177,7 +174,6 @@ def test_alarm_does_not_call_a_dead_member_removed(architecture) -> None:
     assert "n1 is stopped or cut off" in listed(observer).active_alarms
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("mark", "steps", "phrases"),
     [
@@ -204,7 +200,6 @@ def test_list_has_more_incidents_than_a_log_keeps(monkeypatch) -> None:
     assert len(listed(observer).incidents) == 4
 
 
-@pytest.mark.wording
 def test_summary_counts_the_whole_list_and_names_the_alarm() -> None:
     observer = LateObserver(Schedule([*SPLIT, *restart("n5"), ("kill", "n4"), 2]))
     document = listed(observer)
@@ -222,7 +217,6 @@ def reported(observer: LateObserver) -> str:
     return "\n".join(incident_report(history, []))
 
 
-@pytest.mark.wording
 def test_figures_are_bounds_if_a_witness_restarted_before_the_end() -> None:
     observer = LateObserver(Schedule([("kill", "n3"), 3]))
     for number in range(20):
@@ -240,7 +234,6 @@ def test_figures_are_bounds_if_a_witness_restarted_before_the_end() -> None:
         assert re.search(r"Anti-entropy.*unknown", text), text
 
 
-@pytest.mark.wording
 def test_return_without_data_is_remembered_after_another_restart() -> None:
     steps = [*restart("n3"), ("kill", "n3"), 2, ("wipe", "n3"), ("start", "n3"), 4, *restart("n3")]
     observer = LateObserver(Schedule(steps, nodes=3))

@@ -74,7 +74,6 @@ class DiskJudge:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_guided_experiment_claims_no_replica_that_a_disk_lacks(monkeypatch) -> None:
     speed_up(monkeypatch)
     run = ReaderRun((120, 36), operations_per_s=10)

@@ -18,7 +18,6 @@ pytestmark = pytest.mark.slow
 REMOVAL = [("kill", "n3"), 25]
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("opened_s", "facts_max"), [(2, WHOLE_HISTORY), (25, WHOLE_HISTORY), (25, 5)]
 )

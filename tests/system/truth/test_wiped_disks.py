@@ -23,7 +23,6 @@ from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 
-pytestmark = pytest.mark.wording
 N3 = NodeId("n3")
 WIPE = ("wipe n3", 1, "start n3", 3)
 

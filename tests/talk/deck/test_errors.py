@@ -176,14 +176,12 @@ CLAIMS = [
 
 
 @pytest.mark.parametrize(("text", "line", "expected"), COMMENTS + MARKDOWN)
-@pytest.mark.wording
 def test_markdown_error_is_reported_with_its_line(text: str, line: int, expected: str) -> None:
     found(mistake(text), line, expected)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("body", "line", "expected"), CUES)
-@pytest.mark.wording
 def test_cue_error_is_reported_with_its_line(body: str, line: int, expected: str) -> None:
     need = fenced("cue", "start nodes=5 rooms=12") + "\n---\n\n"
     before = need.count("\n")
@@ -191,24 +189,20 @@ def test_cue_error_is_reported_with_its_line(body: str, line: int, expected: str
 
 
 @pytest.mark.parametrize(("body", "line", "expected"), LIVE)
-@pytest.mark.wording
 def test_picture_error_is_reported_with_its_line(body: str, line: int, expected: str) -> None:
     found(mistake(fenced("live", body)), line, expected)
 
 
 @pytest.mark.parametrize(("body", "line", "expected"), CLAIMS)
-@pytest.mark.wording
 def test_claim_error_is_reported_with_its_line(body: str, line: int, expected: str) -> None:
     cue = fenced("cue", CUE)
     found(mistake(cue + fenced("claim", body)), cue.count("\n") + line, expected)
 
 
-@pytest.mark.wording
 def test_duplicate_cue_name_is_rejected() -> None:
     found(mistake(fenced("cue", CUE) + fenced("cue", "on key as die\nhold")), 7, "two cues")
 
 
-@pytest.mark.wording
 def test_start_must_be_the_first_line_of_a_slide() -> None:
     found(mistake(fenced("cue", CUE) + fenced("cue", "start nodes=3")), 8, "must be the first line")
 
@@ -353,7 +347,6 @@ def test_all_errors_are_reported_without_follow_on_errors(tmp_path: Path) -> Non
     assert locations == [(name, line) for name, line, _ in EVERY]
 
 
-@pytest.mark.wording
 def test_multiple_errors_have_this_wording(tmp_path: Path) -> None:
     (tmp_path / "many.md").write_text(MANY)
     (tmp_path / "more.md").write_text(MORE)
@@ -414,7 +407,6 @@ def test_error_list_is_consistent_with_the_first_error(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("content", "phrase"),
     [

@@ -76,7 +76,6 @@ def test_prefix_match_ignores_spaces_and_tabs() -> None:
     assert extract_block("\tif x:\n\t\ty()\n\tz()\n", "if  x:") == ("if x:", "    y()")
 
 
-@pytest.mark.wording
 def test_missing_or_ambiguous_excerpt_error_lists_candidates() -> None:
     with pytest.raises(
         ExcerptError, match="has no line that begins with “def resolved”; did you mean"

@@ -57,7 +57,6 @@ def test_presenterm_line_range_syntax_is_accepted() -> None:
         ("cuts: def answer(", 3, "unknown file setting “cuts”; did you mean cut?"),
     ],
 )
-@pytest.mark.wording
 def test_missing_excerpt_is_an_error(settings: str, line: int, why: str) -> None:
     found = mistake(fenced("file", f"path: lib/room.ex\n{settings}"), **{"lib/room.ex": ROOM})
     assert found.line == line

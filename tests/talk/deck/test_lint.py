@@ -121,7 +121,6 @@ def test_action_without_a_cluster_gets_a_warning() -> None:
     assert kinds(fenced("cue", "on key\nplay two-masters\nbeam defaults")) == set()
 
 
-@pytest.mark.wording
 def test_notes_longer_than_their_plan_are_reported() -> None:
     def warning(count: int) -> str:
         note = f"<!-- speaker_note: {'word ' * count}[Space] More words. -->\n"
@@ -211,7 +210,6 @@ def test_syntax_that_presenterm_rejects_gets_a_warning(text: str, lines: list[in
     assert [warning.line for warning in presenterm_warnings(text, "deck.md")] == lines
 
 
-@pytest.mark.wording
 def test_warnings_have_this_wording() -> None:
     bare = HEAD.replace("  fallback: x.rec\n", "")
     text = " ".join(c.message for c in complaints(GOOD + fenced("life", "nodes"), bare))

@@ -49,7 +49,6 @@ async def test_guide_example_audits_a_cluster_with_a_dead_node() -> None:
     assert (report.exit_status, [claim.state for claim in report.claims]) == (0, ["held"] * 3)
 
 
-@pytest.mark.wording
 def test_keyword_reference_lists_exactly_the_known_keywords() -> None:
     listed = "\n".join(
         keyword_reference_lines(MEASURES, {name: pair.do for name, pair in PAIRS.items()})

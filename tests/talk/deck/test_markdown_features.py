@@ -97,7 +97,6 @@ def test_warning_names_the_included_file() -> None:
     assert (warning.path, warning.line) == ("more.md", 3)
 
 
-@pytest.mark.wording
 def test_mistyped_command_gets_a_suggestion() -> None:
     assert "did you mean pause?" in read("a\n<!-- paus -->").warnings[0].message
 

@@ -168,7 +168,6 @@ async def test_escape_leaves_another_tab_then_the_lesson_then_the_tutorial(tmp_p
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_the_arrow_of_a_cued_read_names_its_value(tmp_path: Path) -> None:
     lesson = short_lesson("write cat meow n4\n", "write cat meow n4\nread cat n1\nsleep 1s\n")
     async with tutorial(tmp_path / "progress", lesson) as reader:

@@ -90,7 +90,6 @@ async def go_to_page(visitor: Visitor, step: int, *, is_result: bool) -> None:
     await visitor.wait(1.5)
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("number", "step", "is_result", "labels"),
     [
@@ -114,7 +113,6 @@ async def test_card_quotes_the_labels_that_its_picture_draws(
                 assert re.search(f"“{label}”", card), text
 
 
-@pytest.mark.wording
 async def test_next_highest_score_replaces_the_node_that_leaves(tmp_path: Path) -> None:
     async with visit(tmp_path, 5) as visitor:
         await go_to_page(visitor, 7, is_result=True)
@@ -127,7 +125,6 @@ async def test_next_highest_score_replaces_the_node_that_leaves(tmp_path: Path) 
             assert int(scores[int(winner) - 1].strip("[]")) >= max(losers), cells
 
 
-@pytest.mark.wording
 async def test_first_page_in_step_mode_has_neither_timers_nor_the_sequence(tmp_path: Path) -> None:
     async with visit(tmp_path, 9) as visitor:
         await go_to_page(visitor, 3, is_result=True)

@@ -32,7 +32,6 @@ def test_tall_score_table_lists_each_partition_once() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(("panel", "winners"), [("scores", []), ("ranking", ["n2", "n3", "n5"])])
 def test_bars_of_one_key_mark_the_winners_only_in_the_answer(
     panel: str, winners: list[str]

@@ -42,7 +42,6 @@ def test_animation_clock_runs_pauses_and_resets() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_full_mesh_is_drawn_completely_without_a_simulation() -> None:
     mesh = Diagram(KIND, "mesh")
     screening = AnimationPlayer(1)
@@ -67,7 +66,6 @@ def test_a_full_mesh_fits_every_size() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_wave_does_not_start_before_its_animation_is_ready() -> None:
     screening = AnimationPlayer(1)
     assert screening.update_position_us(CALM, 1.0, frozen=False) == 0
@@ -78,7 +76,6 @@ def test_wave_does_not_start_before_its_animation_is_ready() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_named_wave_stops_at_its_end_and_the_default_loops() -> None:
     timeline = record_broadcast_traces(1, 30)
     late = 10_000_000

@@ -61,7 +61,6 @@ def test_spike_does_not_flatten_the_chart_scale() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_dead_node_has_a_dashed_curve_and_no_rate() -> None:
     for width, height in ((62, 32), (74, 11), (74, 7)):
         frame = paint_nodes(scene_at(STARTED - SECOND), width, height)
@@ -75,7 +74,6 @@ def test_dead_node_has_a_dashed_curve_and_no_rate() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_newly_opened_room_is_highlighted_briefly() -> None:
     assert not on(tiles(rooms_at(CALM, fallen)), "accent")
     assert on(tiles(rooms_at(EMPTYING, fallen)), "accent")
@@ -84,7 +82,6 @@ def test_newly_opened_room_is_highlighted_briefly() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_duplicate_room_has_two_marked_tiles_and_a_legend() -> None:
     frame = tiles(rooms_at(TWINS, twins))
     doubled = re.findall(r"= ?(?:room-)?\d+", on(frame, "warn"))
@@ -123,7 +120,6 @@ def test_tally_counts_the_kills_of_each_node() -> None:
     assert re.findall(r"(n\d) ×1", after) == ["n4"]
 
 
-@pytest.mark.wording
 def test_outage_clock_runs_until_an_operation_succeeds() -> None:
     def strip(current_s: int) -> str:
         outages = {"outage_us": 7 * SECOND, "current_outage_us": current_s * SECOND}

@@ -42,14 +42,12 @@ def painted(name: str, width: int, height: int, *, claimed: bool = False) -> str
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SHOWN)
 @pytest.mark.parametrize(("width", "height"), SIZES)
-@pytest.mark.wording
 def test_result_matches_the_golden_frame(name: str, width: int, height: int) -> None:
     frame = paint_experiment(PAIRS[name], width, height, record=played(name)[0])
     assert_golden(f"pair-{name}-{width}x{height}", frame)
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_running_pair_shows_each_step_as_it_is_reported() -> None:
     progress = played("two-masters")[1]
     frame = paint_experiment(PAIRS["two-masters"], 74, 14, progress_lines=progress[:5])
@@ -66,7 +64,6 @@ def test_running_pair_shows_each_step_as_it_is_reported() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SHOWN)
-@pytest.mark.wording
 def test_a_large_picture_has_every_number_and_every_claim(name: str) -> None:
     record, text = played(name)[0], painted(name, 116, 40)
     for claim in record.claims:
@@ -78,7 +75,6 @@ def test_a_large_picture_has_every_number_and_every_claim(name: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_bar_length_grows_with_the_value_and_zero_has_no_bar() -> None:
     record = played("two-masters")[0]
     frame = paint_experiment(PAIRS["two-masters"], 80, 40, record=record)
@@ -94,7 +90,6 @@ def test_bar_length_grows_with_the_value_and_zero_has_no_bar() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), [*SIZES, (80, 12)])
-@pytest.mark.wording
 def test_a_broken_claim_is_never_left_out(width: int, height: int) -> None:
     record = played("two-masters")[0]
     broken = (*record.claims[:-1], replace(record.claims[-1], held=False))
@@ -107,7 +102,6 @@ def test_a_broken_claim_is_never_left_out(width: int, height: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_claims_that_the_slide_shows_are_not_painted_twice() -> None:
     text = painted("two-masters", 116, 19, claimed=True)
     assert "timeout failover: acknowledged" not in text
@@ -147,7 +141,6 @@ def test_picture_renders_in_ascii_at_any_size(name: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_stage_renders_the_pair_picture() -> None:
     record = played("two-masters")[0]
     scene = Scene(view=ClusterView(), now=0)

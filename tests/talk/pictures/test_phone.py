@@ -13,7 +13,6 @@ from tui.draw.big_font import render_large_text
 
 
 @pytest.mark.parametrize(("width", "height"), [(114, 28), (74, 18)])
-@pytest.mark.wording
 def test_phone_shows_the_number_of_audited_answers(width: int, height: int) -> None:
     load = WorkloadCounted(
         acknowledged=5_000, maybe=0, failed=0, unreadable=0, audited=1_000, interval_us=1,

@@ -24,13 +24,11 @@ QUIZ = simulate_quiz(7)
 
 
 @pytest.mark.parametrize(("width", "height"), [(116, 26), (74, 14), (56, 14)])
-@pytest.mark.wording
 def test_midpoint_matches_the_golden_frame(width: int, height: int) -> None:
     frame = paint_concurrency_models(QUIZ, QUIZ_ANIMATION_US * 2 // 5, width, height)
     assert_golden(f"quiz-{width}x{height}", frame)
 
 
-@pytest.mark.wording
 def test_each_code_excerpt_fits_its_column() -> None:
     assert len(handler_source_excerpts()) == len(QUIZ.variants)
     for lines in handler_source_excerpts():
@@ -41,7 +39,6 @@ def test_each_code_excerpt_fits_its_column() -> None:
     assert all(line in text for lines in handler_source_excerpts() for line in lines)
 
 
-@pytest.mark.wording
 def test_all_three_implementations_end_with_the_right_score() -> None:
     end, later = (
         paint_concurrency_models(QUIZ, us, 74, 14).lines()
@@ -74,7 +71,6 @@ def test_picture_renders_at_any_size(glyphs: str) -> None:
                 assert all(line.isascii() for line in frame.lines())
 
 
-@pytest.mark.wording
 def test_stage_animates_the_quiz_picture() -> None:
     live, scene = Diagram("quiz"), Scene(view=ClusterView(), now=0)
     screening = AnimationPlayer(7)

@@ -162,7 +162,6 @@ def test_invalid_arguments_are_rejected(words: str) -> None:
         draw(words)
 
 
-@pytest.mark.wording
 def test_source_distinguishes_the_model_from_beam_nodes() -> None:
     assert data_source_label(Diagram("matrix"), "recorded") == "Python model · recorded"
     assert data_source_label(Diagram("pair", "modulo"), "recorded") == "Python model · simulated"

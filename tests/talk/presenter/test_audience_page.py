@@ -141,7 +141,6 @@ async def test_port_in_use_raises_a_serve_error() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_announcement_and_bind_error_have_this_wording() -> None:
     async with shown() as (page_server, _):
         assert page_server.startup_message.startswith("anyone on this machine can watch at http://")

@@ -218,7 +218,6 @@ async def test_views_are_closed_when_the_talk_ends() -> None:
         assert notes.viewer_count == 0
 
 
-@pytest.mark.wording
 async def test_port_in_use_raises_a_notes_error() -> None:
     async with served() as (notes, hand):
         with pytest.raises(

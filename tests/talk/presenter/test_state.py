@@ -261,7 +261,6 @@ def test_invalid_key_message_is_rejected(text: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_presenter_hints_have_this_wording() -> None:
     async with presented() as talk:
         hints = [talk.moment().space]

@@ -43,7 +43,6 @@ async def at_work(talk: PresentedTalk) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), SIZES)
-@pytest.mark.wording
 async def test_running_cue_matches_the_golden_frame(width: int, height: int) -> None:
     async with presented(REHEARSED) as talk:
         await at_work(talk)
@@ -52,7 +51,6 @@ async def test_running_cue_matches_the_golden_frame(width: int, height: int) -> 
 
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
-@pytest.mark.wording
 async def test_text_slide_matches_the_golden_frame(width: int, height: int) -> None:
     async with presented() as talk:
         await talk.press("go", 3)
@@ -62,7 +60,6 @@ async def test_text_slide_matches_the_golden_frame(width: int, height: int) -> N
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_view_renders_at_any_size_with_the_key_hint() -> None:
     async with presented(REHEARSED) as talk:
         await at_work(talk)
@@ -80,7 +77,6 @@ async def test_view_renders_at_any_size_with_the_key_hint() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_overflowing_notes_are_marked_and_can_be_scrolled() -> None:
     async with presented() as talk:
         await at_work(talk)

@@ -301,14 +301,12 @@ def test_pair_adds_its_claims_once_and_empty_ones_are_unknown() -> None:
         ("silence", (), ">", 2, "longest period without a successful operation: more than 2 s"),
     ],
 )
-@pytest.mark.wording
 def test_predicate_has_a_readable_description(
     measure: str, args: tuple[str, ...], relation: Relation, bound: float, expected: str
 ) -> None:
     assert describe_predicate(Predicate(measure, args, relation, bound)) == expected
 
 
-@pytest.mark.wording
 def test_measured_values_have_this_wording() -> None:
     assert (
         format_measurement(answered(90, 2.0))

@@ -184,7 +184,6 @@ async def test_rehearsal_is_read_only() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_slide_without_a_running_cluster_says_where_the_dashboard_works() -> None:
     async with open_stage(start=2) as stage:
         await stage.press("D")
@@ -197,7 +196,6 @@ async def test_slide_without_a_running_cluster_says_where_the_dashboard_works() 
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_talk_key_names_the_way_back_instead_of_a_second_talk() -> None:
     async with open_stage(start=3) as stage:
         await stage.press("D", "T")

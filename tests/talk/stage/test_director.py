@@ -421,7 +421,6 @@ def test_next_cue_can_be_retargeted_to_another_node() -> None:
     assert board.director.next_action_node == "", "the cue has started"
 
 
-@pytest.mark.wording
 def test_notices_of_the_director_have_this_wording() -> None:
     assert (AT_FIRST_SLIDE, AT_LAST_SLIDE) == ("this is the first slide", "this is the last slide")
     board = on(slide(1, cue(Wait(so("x"), SECOND, fallback=True)), need=FIVE))

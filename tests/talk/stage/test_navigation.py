@@ -113,7 +113,6 @@ async def test_presenter_view_follows_the_displayed_slide(speaker: Speaker) -> N
     assert (view.number, [claim.state for claim in view.claims]) == (2, ["held"])
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("keys", "announcement", "number", "is_live", "starts_cluster"),
     [
@@ -285,7 +284,6 @@ async def test_talk_offers_to_resume_after_a_crash(speaker: Speaker, keys: str) 
     await second.talk.stop()
 
 
-@pytest.mark.wording
 async def test_offer_names_a_question_as_a_question(speaker: Speaker) -> None:
     await speaker.press("ask 1 forward")
     second = Speaker()

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from talk.deck.model import Deck, Slide
 from talk.stage.number_input import SlideNumberInput
 
@@ -25,7 +23,6 @@ def test_range_names_the_end_of_the_main_talk() -> None:
     assert "ends at 2" in str(SlideNumberInput().with_digit("9").slide_index_or_error(deck))
 
 
-@pytest.mark.wording
 def test_unknown_number_reports_the_valid_range() -> None:
     assert (
         SlideNumberInput().with_digit("9").slide_index_or_error(DECK) == "enter a slide from 1 to 5"
@@ -51,7 +48,6 @@ def test_too_many_digits_restart_the_entry() -> None:
     assert dial.text == "51"
 
 
-@pytest.mark.wording
 def test_preview_shows_the_target_while_typing() -> None:
     titled = Deck("t", (Slide(1, "One"), Slide(2, "Why so?", question=12), Slide(3, question=2)))
     assert SlideNumberInput().describe_target(titled) == ""

@@ -176,7 +176,6 @@ async def test_unavailable_switch_shows_a_notice(path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_messages_about_the_recording_have_this_wording(path: Path) -> None:
     assert NO_RECORDING.startswith("there is no recording of this talk")
     assert (

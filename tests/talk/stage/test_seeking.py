@@ -146,7 +146,6 @@ async def test_b_blanks_the_screen_and_restores_it() -> None:
             assert bool("".join(app.frame.lines()).strip()) == is_visible
 
 
-@pytest.mark.wording
 def test_every_wait_of_the_talk_is_described_without_cue_syntax() -> None:
     steps = [step for slide in ROAD.slides for cue in slide.cues for step in cue.steps]
     for step in steps:

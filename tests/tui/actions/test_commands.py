@@ -105,7 +105,6 @@ def test_line_parses_to_its_command(line: str, meaning: ParsedCommand) -> None:
         ("get ''", "can't be empty"),
     ],
 )
-@pytest.mark.wording
 def test_invalid_command_raises_a_one_line_error(line: str, message: str) -> None:
     with pytest.raises(InvalidCommandError) as refused:
         parse_command(line, VIEW)
@@ -187,7 +186,6 @@ def test_cut_partition_and_heal_commands_parse() -> None:
         ("split |", "both sides"),
     ],
 )
-@pytest.mark.wording
 def test_invalid_partition_is_rejected(line: str, message: str) -> None:
     with pytest.raises(InvalidCommandError) as refused:
         parse_command(line, VIEW)

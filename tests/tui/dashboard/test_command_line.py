@@ -38,7 +38,6 @@ async def test_command_is_typed_completed_and_executed() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_letters_in_a_command_do_not_trigger_shortcuts() -> None:
     hands = FakeHands()
     app = dashboard(hands=hands)

@@ -107,7 +107,6 @@ async def test_z_replaces_the_panels_until_z_or_escape() -> None:
             assert (PANEL in user.screen()) == has_panels, keys
 
 
-@pytest.mark.wording
 async def test_help_and_the_footer_of_a_talk_name_the_shortcut() -> None:
     async with simulated_user((120, 36)) as user:
         assert "z enlarge" in picture(user, 80, 24, returns_to="slide 31").lines()[-1]
@@ -123,7 +122,6 @@ async def test_cards_follow_the_disks_through_a_failure() -> None:
         assert outcomes(user) == {"B": "KEPT"}
 
 
-@pytest.mark.wording
 async def test_own_requests_have_arrows() -> None:
     async with speaker("n1 put A") as user:
         assert re.search(r"put.* A .*▶(?s:.*)write A .*▶(?s:.*)◀.* saved", text_of(user, 80, 24))

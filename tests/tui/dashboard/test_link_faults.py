@@ -107,7 +107,6 @@ async def test_cut_needs_at_least_one_end_that_allows_faults() -> None:
             await LinkFaultInjector(lambda: kept.view).heal()
 
 
-@pytest.mark.wording
 async def test_split_and_its_undo_name_both_sides() -> None:
     async with ward() as kept:
         hand = LinkFaultInjector(lambda: kept.view)
@@ -157,7 +156,6 @@ async def test_process_faults_are_rejected() -> None:
                 await hand.apply_fault(FaultAction(order, (N1,)))
 
 
-@pytest.mark.wording
 async def test_messages_about_links_have_this_wording() -> None:
     async with ward((N2,)) as kept:
         hand = LinkFaultInjector(lambda: kept.view)

@@ -64,7 +64,6 @@ async def test_tabs_and_footer_actions_are_buttons() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_the_shared_tab_opens_the_first_hidden_screen() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="overview"))
     async with app.run_test(size=(80, 30)) as pilot:
@@ -96,7 +95,6 @@ async def test_click_on_the_timeline_seeks_and_click_on_live_returns() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_wheel_selects_nodes_and_scrolls_the_log_and_help() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="overview"))
     async with app.run_test(size=(80, 24)) as pilot:
@@ -206,7 +204,6 @@ async def test_user_mark_is_labelled_and_added_to_the_timeline() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_recovery_tab_selects_a_stage_and_opens_its_chart_and_its_messages() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="recovery"))
     async with app.run_test(size=(80, 24)) as pilot:

@@ -157,7 +157,6 @@ def terminals(tmp_path: Path) -> Iterator[Callable[..., Terminal]]:
 
 @pytest.mark.slow
 @pytest.mark.smoke
-@pytest.mark.wording
 def test_kill_shortcut_stops_a_node_and_the_verdict_reports_it(
     terminals: Callable[..., Terminal],
 ) -> None:

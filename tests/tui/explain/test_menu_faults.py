@@ -119,7 +119,6 @@ def test_overview_draws_only_requests_that_meet_the_fault(outcomes: list[Outcome
                 assert involved.intersection(each.fault.nodes), each.fault.text
 
 
-@pytest.mark.wording
 def test_no_fault_leaves_the_claim_that_nothing_has_failed(outcomes: list[Outcome]) -> None:
     claims = [each.fault.order for each in outcomes if "Nothing has failed" in each.overview]
     assert claims == ["add"]

@@ -31,7 +31,6 @@ RECORDING = Path(__file__).parents[2] / "cluster/observe/recording/killed-n3.rec
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_the_readme_shows_the_current_overview() -> None:
     # Compared outside the assertion, because pytest is very slow to diff texts of this size.
     is_current = readme_animation() == PICTURE.read_text("utf-8")
@@ -40,7 +39,6 @@ def test_the_readme_shows_the_current_overview() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_readme_animation_shows_its_first_result_within_30_seconds() -> None:
     times = (
         now_s for now_s, frame in readme_frames() if "declared it dead" in " ".join(frame.lines())
@@ -48,7 +46,6 @@ def test_readme_animation_shows_its_first_result_within_30_seconds() -> None:
     assert next(times) <= 30
 
 
-@pytest.mark.wording
 def test_readme_animation_leads_from_the_first_screen_to_the_hint_and_its_delivery() -> None:
     text = " ".join(" ".join(ElementTree.parse(PICTURE).getroot().itertext()).split())
     for label in ("Guided demo", "Experiment 1 of 6", "suspects n4", "SIMULATED"):
@@ -126,7 +123,6 @@ def test_cast_ends_with_the_same_text_as_the_svg(
         (["a.svg", "--serve", "0"], "cannot be used with --serve"),
     ],
 )
-@pytest.mark.wording
 def test_invalid_export_fails_without_writing_a_file(
     words: list[str],
     why: str,
@@ -209,7 +205,6 @@ def test_an_export_that_reaches_the_frame_limit_is_reported_as_partial(
 
 @pytest.mark.slow
 @NEEDS_CHROMIUM
-@pytest.mark.wording
 @pytest.mark.real
 async def test_html_export_plays_every_screen_and_explains_its_terms(tmp_path: Path) -> None:
     file = tmp_path / "My lecture.html"

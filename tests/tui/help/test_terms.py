@@ -24,7 +24,6 @@ def sheet(word: str, width: int = 80, height: int = 24) -> str:
     return " ".join(" ".join(frame.lines()).replace("│", " ").split())
 
 
-@pytest.mark.wording
 def test_every_spelling_finds_its_own_term_and_every_reference_exists() -> None:
     manual = page_files()
     for term in TERMS:
@@ -34,7 +33,6 @@ def test_every_spelling_finds_its_own_term_and_every_reference_exists() -> None:
         assert term.screen is None or term.screen in TAB_DIGITS
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("word", "name"),
     [
@@ -54,7 +52,6 @@ def test_case_separators_plurals_and_aliases_are_accepted(word: str, name: str) 
     assert term.name == name
 
 
-@pytest.mark.wording
 def test_a_misspelling_gets_suggestions() -> None:
     assert [look_up(word) for word in ("qourum", "", "s", "\x1b[")] == [None] * 4
     assert suggest_similar_terms("qourum")[0] == "quorum"
@@ -72,13 +69,11 @@ def test_every_definition_fits_a_small_terminal_and_no_size_fails() -> None:
         sheet("x" * 300, *size)
 
 
-@pytest.mark.wording
 def test_the_sheet_shows_the_current_value() -> None:
     assert "n1 holds 20 for n4" in sheet("hints")
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_help_defines_terms_and_pages_keep_their_names(capsys: pytest.CaptureFixture[str]) -> None:
     def output(*words: str) -> str:
         assert masterless.main(["help", *words]) == 0

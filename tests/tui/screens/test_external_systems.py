@@ -56,7 +56,6 @@ def text(frame: Frame) -> str:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("name", SENTENCES)
 def test_screen_without_data_explains_why(name: str, size: tuple[int, int]) -> None:
@@ -64,7 +63,6 @@ def test_screen_without_data_explains_why(name: str, size: tuple[int, int]) -> N
     assert sentence in text(paint(scene_of(3), *size))
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_overview_of_an_external_cluster_omits_unreported_metrics(size: tuple[int, int]) -> None:
     frame = home.paint(scene_of(3), *size)
@@ -75,7 +73,6 @@ def test_overview_of_an_external_cluster_omits_unreported_metrics(size: tuple[in
     assert_golden_body(f"foreign-home-{size[0]}x{size[1]}", frame)
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_node_screen_shows_only_reported_metrics(size: tuple[int, int]) -> None:
     frame = node.paint(replace(scene_of(3), selected=NAMES[0]), *size)
@@ -86,7 +83,6 @@ def test_node_screen_shows_only_reported_metrics(size: tuple[int, int]) -> None:
     assert_golden_body(f"foreign-node-{size[0]}x{size[1]}", frame)
 
 
-@pytest.mark.wording
 def test_derived_round_trip_is_marked_as_estimated() -> None:
     view = scene_of(3)
     assert "estimated round trip" in text(node.paint(view, 120, 36))
@@ -110,7 +106,6 @@ def test_reported_metric_is_not_listed_as_missing() -> None:
     assert reports_metric(ClusterView(), "keys"), "our own clusters tell everything"
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_recovery_screen_shows_the_polling_precision(size: tuple[int, int]) -> None:
     frame = recovery.paint(scene_of(14, killed_s=3, back_s=8), *size)
@@ -122,7 +117,6 @@ def test_recovery_screen_shows_the_polling_precision(size: tuple[int, int]) -> N
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_recovery_screen_lists_only_observable_stages(
     size: tuple[int, int],
@@ -133,7 +127,6 @@ def test_recovery_screen_lists_only_observable_stages(
         assert not any(word in said for word in ("Hinted", "Re-replicate", "Anti-entropy"))
 
 
-@pytest.mark.wording
 def test_unknown_gossip_source_is_shown_as_not_reported() -> None:
     frame = matrix.paint(replace(scene_of(6, killed_s=3), selected=LOST), 120, 36)
     assert "doesn't report how each node" in text(frame)
@@ -153,7 +146,6 @@ def dead_before_we_came() -> ClusterView:
     return fold(ClusterView(), PollDiffer(START // 1_000).diff(looked))
 
 
-@pytest.mark.wording
 def test_silence_that_predates_the_first_poll_has_no_duration() -> None:
     text = verdict(dead_before_we_came(), START + 1_000).text
     assert text.startswith("n3 is not responding; its peers declared it dead.")
@@ -169,7 +161,6 @@ def test_status_json_has_null_for_unreported_fields() -> None:
         assert [each[name] for name in untold_] == [None] * 6, each["name"]
 
 
-@pytest.mark.wording
 def test_events_from_agent_logs_contain_no_invented_figures() -> None:
     at = START + 5_000_000
     lines = (
@@ -187,14 +178,12 @@ def test_events_from_agent_logs_contain_no_invented_figures() -> None:
     assert sorted(events) == ["got no ack from n3", "suspects n3: no response"]
 
 
-@pytest.mark.wording
 def test_matrix_omits_unreported_incarnations_and_times() -> None:
     said = text(matrix.paint(scene_of(3), 120, 36))
     assert "incarnation" not in said
     assert "knew it at boot" not in said
 
 
-@pytest.mark.wording
 def test_long_names_leave_room_for_last_heard_times() -> None:
     names = [NodeId(f"r2710{number}") for number in range(1, 7)]
     rows = {
@@ -215,7 +204,6 @@ def test_long_names_leave_room_for_last_heard_times() -> None:
     assert shown.count(" 1.4s ") >= len(names)
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_unresponsive_node_does_not_show_zero_keys(size: tuple[int, int]) -> None:
     keyed = replace(TELLING, engine="Redis", metrics=("keys", "operations"))

@@ -16,7 +16,7 @@ from tui.scene import Scene
 from tui.screens.overview.diagnosis_panel import paint_diagnosis_sheet
 from tui.screens.registry import paint_screen
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 
 
 def test_sheet_gives_a_remedy_once() -> None:

@@ -20,7 +20,6 @@ from tui.screens.overview import screen as overview
 from tui.screens.panels.cluster_picture.values import stored_value
 from tui.screens.recovery import screen as recovery
 
-pytestmark = pytest.mark.wording
 N1 = NodeId("n1")
 
 

@@ -49,7 +49,6 @@ def assert_healthy(cluster: SimulatedCluster) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(("partitions", "is_teaching_size"), [(8, True), (16, False)])
 def test_rooms_and_explanations_name_the_teaching_size(
     partitions: int, is_teaching_size: bool
@@ -61,7 +60,6 @@ def test_rooms_and_explanations_name_the_teaching_size(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_node_that_owns_nothing_says_so_and_is_healthy() -> None:
     cluster = ten_nodes()
     view, now = cluster.view, cluster.now

@@ -26,7 +26,6 @@ def test_only_a_silent_node_has_gaps_in_a_short_sparkline(columns):
         assert None not in values[columns // 10 :]
 
 
-@pytest.mark.wording
 def test_caption_names_a_hint_for_a_node_whose_copy_is_unknown():
     cluster = SimulatedCluster().run("kill n4", 7)
     followed = cluster.view.followed

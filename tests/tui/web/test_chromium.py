@@ -68,7 +68,6 @@ async def look(
 
 @pytest.mark.slow
 @pytest.mark.smoke
-@pytest.mark.wording
 async def test_a_browser_shows_the_cluster_and_its_keys_work(tmp_path: Path) -> None:
     async with served(*WORLD) as pages, chromium(tmp_path) as browser:
         page = await look(browser, pages.looks)

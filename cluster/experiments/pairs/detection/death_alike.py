@@ -143,7 +143,7 @@ def _detection_metrics(times: dict[str, DetectionTime]) -> tuple[Metric, ...]:
 def _measure_detection_times(
     run: ExperimentRun, variant: DesignVariant, config: Config
 ) -> dict[str, DetectionTime]:
-    rng = Random(f"{run.seed}/death alike")  # verbatim
+    rng = Random(f"{run.seed}/death alike")
     phase = rng.randrange(config.membership.probe_period_us)
     times: dict[str, DetectionTime] = {}
     for kind, text in SILENCES.items():

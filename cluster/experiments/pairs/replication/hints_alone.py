@@ -150,7 +150,7 @@ class _BackupRestoreExperiment:
         result = self.result = RepairResult()
         cluster = ExperimentCluster(run, variant, NODES, replace(QUIET, repair=repair))
         self._cluster, world = cluster, cluster.world
-        rng = Random(f"{run.seed}/hints alone")  # verbatim
+        rng = Random(f"{run.seed}/hints alone")
         replica = self._replica = NodeId(rng.choice(cluster.expected))
         owned_keys = cluster.random_owned_keys(replica, rng)
         self._changed = [next(owned_keys) for _ in range(CHANGED)]

@@ -130,7 +130,7 @@ def _write_with_replica_down(
 ) -> OwnerDownResult:
     cluster = ExperimentCluster(run, variant, NODES, replace(QUIET, repair=NO_TREES))
     world = cluster.world
-    rng = Random(f"{run.seed}/one down")  # verbatim
+    rng = Random(f"{run.seed}/one down")
     owner = NodeId(rng.choice(cluster.expected))
     keys = list(islice(cluster.random_owned_keys(owner, rng), KEYS))
     delivered = 0

@@ -558,7 +558,6 @@ def _check(incident: Incident) -> None:
 # --- wording ---------------------------------------------------------------------------------------
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("scenario", "stage", "text"),
     [

@@ -108,7 +108,6 @@ def test_failover_reports_the_acknowledged_writes_that_it_discarded() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_wording_of_the_verdict_on_failover() -> None:
     found = split("failover", 2)
     assert "two masters for" in found.verdict

@@ -109,7 +109,6 @@ def test_crash_evidence_more_than_halves_the_detection_time() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_wording_separates_quoted_figures_from_measured_ones() -> None:
     lines = format_experiment(play_once("death-alike", SEED))
     (line,) = (line for line in lines if line.startswith("  not measured here: Erlang's default"))
@@ -333,7 +332,6 @@ def test_every_pair_is_registered_under_its_name() -> None:
     assert [pair.name for pair in PAIRS.values()] == list(PAIRS)
 
 
-@pytest.mark.wording
 def test_every_pair_has_a_do_and_a_dont() -> None:
     for pair in PAIRS.values():
         assert pair.dont.startswith("Don't ")
@@ -361,7 +359,6 @@ def test_broken_claim_fails_the_record() -> None:
     assert not experiments_json([record])["fine"]
 
 
-@pytest.mark.wording
 def test_wording_of_a_broken_claim() -> None:
     lines = format_experiment(record_with_broken_claim())
     assert "  ✗ FAILED: nothing moves" in lines
@@ -378,7 +375,6 @@ def test_command_lists_the_pairs_without_a_name() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_wording_of_a_played_pair() -> None:
     ran = run("one-token", "--seed", "5")
     assert ran.returncode == 0, ran.stderr

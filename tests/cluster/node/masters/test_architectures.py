@@ -158,7 +158,6 @@ def test_pending_write_is_indeterminate_and_later_writes_are_rejected_when_maste
     assert "n1" in refused.detail
 
 
-@pytest.mark.wording
 def test_wording_of_a_write_rejected_because_the_master_is_dead() -> None:
     cluster = Mastered("single")
     cluster.world.kill("n1")

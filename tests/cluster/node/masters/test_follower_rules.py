@@ -355,7 +355,6 @@ def test_forwarded_request_is_not_forwarded_again():
     assert node.expect(Relayed, C).response.error == "not the master"
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("sent", "outcome", "prefix"),
     [(GET, "failed", "not read"), (PUT, "not written", "not written")],

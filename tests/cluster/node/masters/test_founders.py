@@ -145,7 +145,6 @@ def test_survivor_keeps_its_data_when_wiped_nodes_found_another_cluster() -> Non
     assert cluster.serves("k", "v")
 
 
-@pytest.mark.wording
 def test_majority_node_is_not_told_about_the_voters_of_a_cluster_that_has_none() -> None:
     cluster = ThreeVoters()
     cluster.configure("n1", (), "masterless")

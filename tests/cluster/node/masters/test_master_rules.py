@@ -263,7 +263,6 @@ def test_rejected_write_is_not_replicated(rejected, error):
     assert (node.reply().error, node.recipients(Accept)) == (error, [])
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("fields", "cause"),
     [

@@ -23,7 +23,7 @@ from tests.cluster.node.rooms.room_files import INVALID_ROOM_FILES, load_rooms
 from tests.cluster.runtime.wording import assert_wording, error_text
 from tests.support.world import World
 
-pytestmark = [pytest.mark.wording, pytest.mark.usefixtures("restore_behaviours")]
+pytestmark = pytest.mark.usefixtures("restore_behaviours")
 
 GOLDEN = Path(__file__).with_name("wording.txt")
 MOMENT = CallbackContext(5_000_000, "party", "1.n1.a")

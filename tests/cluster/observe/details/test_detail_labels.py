@@ -7,7 +7,6 @@ import pytest
 from cluster.observe.details.detail_labels import display_label
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("label", "text"),
     [

@@ -84,14 +84,12 @@ def shown(scene: Scene, width: int = 120, height: int = 36) -> list[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(("width", "height"), SIZES)
 def test_key_history_matches_golden_file(width: int, height: int) -> None:
     assert_golden_body(f"key-history-{width}x{height}", paint(scene(), width, height))
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_wording_of_the_history() -> None:
     lines = key_history(copies(), trace(), KEY, DEAD)
     assert [line.text for line in lines] == [
@@ -118,7 +116,6 @@ def test_history_omits_future_events() -> None:
     assert [line.node for line in lines] == [N1, N1]
 
 
-@pytest.mark.wording
 def test_replaced_value_names_the_replica_that_replaced_it() -> None:
     newer = KeyCopy(N4, DEAD, ReplicaJson("n4", True, {"n1.1f.1": 4}, ()))
     (red, _) = key_history((*copies(), newer), Trace(), KEY, DEAD)
@@ -126,7 +123,6 @@ def test_replaced_value_names_the_replica_that_replaced_it() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_history_without_replicas_uses_the_trace_and_notes_sampling() -> None:
     past = replace(scene(), inspection=KeyInspection(KEY, why_not="This is the past."))
     rows = shown(past)
@@ -135,7 +131,6 @@ def test_history_without_replicas_uses_the_trace_and_notes_sampling() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_empty_history_shows_a_message() -> None:
     quiet = replace(scene(), inspection=KeyInspection("nobody/knows"))
     assert any("no operation on this key" in row for row in shown(quiet))
@@ -150,7 +145,6 @@ def test_the_history_of_a_busy_key_is_bounded() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_long_history_drops_its_oldest_events() -> None:
     doing: list[tuple[int, NodeId, Payload]] = [
         (WRITTEN + i * MS, N1, ReadRepaired(KEY, (N5,))) for i in range(3 * KEY_EVENTS_MAX)

@@ -146,7 +146,6 @@ def test_node_row_has_the_topic_counts_of_its_last_pulse() -> None:
     assert builder.view().nodes[N2].topics == tally
 
 
-@pytest.mark.wording
 def test_log_lines_about_broadcasts_have_this_wording() -> None:
     builder = broadcast()
     builder.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))

@@ -345,7 +345,6 @@ def test_disagreement_has_the_same_times_if_the_facts_arrive_out_of_order() -> N
     assert news[member_status_text(N4, MemberState.DEAD)] == 122_000
 
 
-@pytest.mark.wording
 def test_marks_label_the_stages_of_a_failure() -> None:
     labels = [mark.label for mark in view_at(END).marks]
     assert labels == ["n4 killed", "n4 suspected", "n4 dead", "n4 started again", "n4 back"]
@@ -368,7 +367,6 @@ def test_generated_facts_have_consecutive_sequence_numbers() -> None:
     assert Teller().names == ["n1", "n2", "n3", "n4", "n5"]
 
 
-@pytest.mark.wording
 def test_log_lines_about_nodes_have_this_wording() -> None:
     view = view_after(
         HealthChanged(0, 1, "late"),

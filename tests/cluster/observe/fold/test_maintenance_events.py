@@ -83,7 +83,6 @@ def test_repair_has_its_own_line() -> None:
     assert len(fold(ClusterView(), builder.facts).events) == 3
 
 
-@pytest.mark.wording
 def test_wording_of_upkeep() -> None:
     builder = after_a_kill()
     builder.say("n2", 900, TreeCompared(NodeId("n5"), 20, 2, 4, 1_000, 0))

@@ -19,7 +19,6 @@ def fault_labels(observer: OpenObserver) -> list[str]:
     return [mark.label for mark in observer.view.marks if mark.kind in ("fault", "heal")]
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("side", [("n5",), ("n1", "n4")], ids=" ".join)
 @pytest.mark.parametrize("others", [[], [("kill", "n5"), 3]], ids=["whole", "after an exit"])
 def test_split_and_its_heal_are_not_named_after_one_node(side, others) -> None:
@@ -37,13 +36,11 @@ def test_timeline_keeps_only_the_last_label_of_a_renamed_mark() -> None:
     assert stored == fault_labels(observer)
 
 
-@pytest.mark.wording
 def test_single_cut_is_not_called_a_split() -> None:
     observer = OpenObserver(Schedule([("cut_one_way", "n1", "n2"), 2]))
     assert fault_labels(observer) == ["n1 to n2 cut one way"]
 
 
-@pytest.mark.wording
 def test_heal_of_one_node_does_not_end_a_split() -> None:
     observer = OpenObserver(Schedule([("split", "n1", "n4"), 4, ("heal", "n1"), 2, ("heal",), 2]))
     assert fault_labels(observer) == ["network split", "n1 healed", "network healed"]
@@ -59,7 +56,6 @@ def test_return_is_marked_although_an_isolated_node_cannot_see_it() -> None:
     assert [each for each in observer.view.marks if each.label == mark.label] == [mark]
 
 
-@pytest.mark.wording
 def test_narrow_chart_names_the_start_of_a_split() -> None:
     observer = OpenObserver(
         Schedule([10, ("split", "n1", "n4"), 8, ("kill", "n2"), 3, ("heal",), 18])

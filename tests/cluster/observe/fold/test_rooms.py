@@ -405,7 +405,6 @@ def test_room_collections_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_log_lines_about_rooms_have_this_wording() -> None:
     token = Token(1, N1, 7)
     moved = (N1, RoomMoved("room-7", token, N2, 120, 4_000, 2))

@@ -23,8 +23,6 @@ from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster
 from tui.screens.registry import paint_screen
 
-pytestmark = pytest.mark.wording
-
 
 @pytest.mark.slow
 def test_incidents_call_no_node_dead_from_inside_a_split() -> None:

@@ -138,7 +138,6 @@ def test_no_false_alarm(changes: Changes) -> None:
     assert reasons(five_nodes(changes), QUIET) == []
 
 
-@pytest.mark.wording
 def test_udp_passes_only_in_a_direction_in_which_a_node_has_received_it() -> None:
     one_way = {"n1": problems("tcp-blocked", "n2")}
     (alarm,) = assess_health(five_nodes(one_way), QUIET).alarms

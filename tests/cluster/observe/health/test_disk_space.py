@@ -71,7 +71,6 @@ def test_status_and_the_node_screen_have_both_figures(size: tuple[int, int]) -> 
     assert "3.0 MB of data, 250.0 GB free" in "\n".join(paint_screen("node", scene, *size).lines())
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("is_full", [True, False])
 def test_full_disks_stop_only_new_data(*, is_full: bool) -> None:
     world = World(3)

@@ -107,7 +107,6 @@ def test_a_gap_in_the_evidence_is_unverified(run, changes: dict[str, Any]) -> No
     assert (code, report["without"]["outcome"]) == (1, "unknown")
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("result", "line"),
     [

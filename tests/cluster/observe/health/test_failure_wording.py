@@ -10,7 +10,7 @@ from tests.masterless.adapters.redis.scenarios import outages
 from tests.system.truth.runs.scenario_run import ScenarioRun
 from tests.system.truth.runs.scenarios import Scenario
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 
 
 def test_verdict_says_that_requests_fail_when_every_node_is_killed() -> None:

@@ -447,7 +447,6 @@ def test_text_of_a_finding_sets_no_flag_and_is_never_cut() -> None:
     assert [form.partition(": ")[2] for form in forms(finding)] == [finding.cause, ""]
 
 
-@pytest.mark.wording
 def test_wording_of_a_headline() -> None:
     finding = Finding("no-spare", "Slots hold keys", subcode="s", clients_served=True)
     assert headline(finding, "5 s") == "Still serving; slots hold keys (5 s)"

@@ -129,7 +129,6 @@ def test_dual_master_time_equals_the_overlap_of_leaderships() -> None:
 PAINTERS: dict[str, Paint] = {"overview": home.paint, "ring": ring.paint, "members": matrix.paint}
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [(120, 36), (80, 24)], ids=["120x36", "80x24"])
 @pytest.mark.parametrize("screen", PAINTERS)
 def test_two_masters_match_golden_file(screen: str, size: tuple[int, int]) -> None:
@@ -145,7 +144,6 @@ def test_two_masters_match_golden_file(screen: str, size: tuple[int, int]) -> No
     assert marked & set(scene.view.nodes) == {"n1", "n3"}
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [(120, 36), (80, 24)], ids=["120x36", "80x24"])
 def test_discarded_write_matches_golden_file(size: tuple[int, int]) -> None:
     at = THROWN + SECOND
@@ -154,7 +152,6 @@ def test_discarded_write_matches_golden_file(size: tuple[int, int]) -> None:
     )
 
 
-@pytest.mark.wording
 def test_ascii_master_marker_is_m() -> None:
     scene = scene_at(SPLIT, two_masters, glyphs="ascii", colour=False)
     frame = home.paint(scene, 80, 24)
@@ -192,7 +189,6 @@ def test_status_reports_the_master_of_each_node() -> None:
     assert document["nodes"][1]["rule"] == {"master": "n1", "term": 1, "leads": False}
 
 
-@pytest.mark.wording
 def test_wording_of_masters_in_the_status_table() -> None:
     text = "\n".join(status_text(build_status(view_at(SPLIT, two_masters), SPLIT)))
     assert "MASTER, term 1" in text
@@ -208,7 +204,6 @@ def test_status_is_fine_only_if_all_nodes_follow_one_master() -> None:
     assert not build_status(replace(view, nodes={**view.nodes, N2: stray}), at).fine
 
 
-@pytest.mark.wording
 def test_plain_log_reports_masters() -> None:
     lines: list[str] = []
     PlainLog(lines.append).print_new_events(view_at(SPLIT, two_masters), SPLIT)

@@ -38,7 +38,6 @@ def test_a_split_after_a_kill_is_the_headline_from_its_first_second() -> None:
             assert event.when != RECONNECTED or "n3" not in figures(event.what)
 
 
-@pytest.mark.wording
 def test_a_restarted_node_is_not_down_while_its_peers_have_not_heard_from_it() -> None:
     steps = ("kill n1", "kill n2", 4, "lose 90%", "start n2", 1)
     *_, scene = ScenarioRun(Scenario(steps, nodes=3, partitions=16)).scenes()
@@ -76,7 +75,6 @@ def test_one_poll_reports_partitions_that_started_empty(
     assert " ".join(status_text(build_status(status.view, status.at))).count("--accept-loss") == 1
 
 
-@pytest.mark.wording
 def test_the_verdict_says_whose_hints_it_counts_while_another_node_has_hints() -> None:
     cluster = SimulatedCluster(answers_per_s=10, partitions=8)
     cluster.run("isolate n2", 1, "kill n4", 2, "start n4", 1, "heal", 4)
@@ -84,7 +82,6 @@ def test_the_verdict_says_whose_hints_it_counts_while_another_node_has_hints() -
     assert re.search(r"\d+ hints (for n4|from the split) ", text), text
 
 
-@pytest.mark.wording
 def test_no_node_is_back_after_a_split_because_none_was_away() -> None:
     cluster = SimulatedCluster(partitions=8).run("split n1,n2", 2, "heal", 4)
     assert brief_verdict(cluster.view, cluster.now, 200).text.startswith("The split has ended.")

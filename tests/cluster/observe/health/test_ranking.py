@@ -118,7 +118,6 @@ def test_layout_of_the_verdict_compares_no_code() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_overview_omits_the_rooms_of_the_quiz_until_the_user_selects_one() -> None:
     scene = SimulatedCluster(rooms=8, answers_per_s=4).run("split n1,n2", 5).scene
 

@@ -209,7 +209,6 @@ def test_slow_node_is_noticed_beside_a_single_peer() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("stalls", [False, True])
 def test_only_a_node_without_stalls_is_blamed_on_a_firewall(stalls: bool) -> None:
     world = formed()
@@ -225,7 +224,6 @@ def test_only_a_node_without_stalls_is_blamed_on_a_firewall(stalls: bool) -> Non
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("killed", [["n3"], ["n3", "n5"]])
 def test_advice_to_start_empty_predicts_the_reads_that_fail(killed: list[str]) -> None:
     world = formed(5)
@@ -253,7 +251,6 @@ def test_advice_to_start_empty_predicts_the_reads_that_fail(killed: list[str]) -
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_single_failure_names_its_long_key_and_asks_for_no_action_yet() -> None:
     world = formed()
     key = "tenants/acme-industries/customers/7f3c9a1e-55d2-4b7e-9c10-aa41/cart"

@@ -120,7 +120,6 @@ def test_many_refusals_are_one_line_of_the_log() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_wording_of_a_full_disk_in_the_log_and_on_the_node_screen() -> None:
     sentence = summarize_node(disks_full("n3"), N3, END).text
     assert sentence.startswith("n3 is refusing writes because of its disk (the disk is full)")
@@ -148,7 +147,6 @@ def test_few_failed_operations_are_not_reported() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_availability_claim_fails_while_operations_fail() -> None:
     def claim(view: ClusterView) -> tuple[str, str]:
         (found,) = (c for c in check_guarantees(Scene(view, END)) if "served" in c.text)
@@ -234,7 +232,6 @@ def test_counts_of_the_nodes_decide_while_the_workload_has_no_results() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_banner_of_a_split_says_which_requests_fail() -> None:
     cluster = SimulatedCluster(profile="interactive", partitions=8, rooms=8, answers_per_s=40)
     cluster.run(5, "split n1,n2", 3)

@@ -92,7 +92,6 @@ SENTENCES: list[tuple[RoomEvent | RoomCheckpointed, str]] = [
 ]  # fmt: skip
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(("payload", "described"), SENTENCES, ids=lambda v: type(v).__name__)
 def test_room_fact_has_the_expected_message(
     payload: RoomEvent | RoomCheckpointed, described: str
@@ -165,7 +164,6 @@ def test_room_recovery_time_counts_from_the_pause() -> None:
     assert "4.0 s" in shown_text(verdict(view, KILLED + 5 * SECOND), "rooms-recovered")
 
 
-@pytest.mark.wording
 def test_wording_of_recovered_rooms_in_the_log() -> None:
     view = view_at(KILLED + 5 * SECOND, stopped)
     assert any(" restarted on " in line.text for line in view.events)

@@ -66,7 +66,6 @@ def test_a_different_secret_is_reported_before_the_restarted_node_suspects_its_p
     assert build_status(view, now).reasons[0].subcode == "secrets-differ"
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("has_other_secret", [True, False])
 def test_running_node_that_is_marked_as_dead_gets_no_step_for_a_lost_node(has_other_secret) -> None:
     view, now = SCENARIOS["other-secret" if has_other_secret else "restarted-cut-off"]()

@@ -168,13 +168,11 @@ def test_no_verdict_or_event_calls_a_deliberate_restart_a_failure():
     assert not dashboard.view.casebook.lives.faults
 
 
-@pytest.mark.wording
 def test_overview_does_not_call_a_starting_node_dead():
     cluster = SimulatedCluster().run("stop n1", 3, "start n1")
     assert "n1 dead" not in "".join(paint_screen("overview", cluster.scene, 120, 36).lines())
 
 
-@pytest.mark.wording
 def test_refusal_calls_a_stopped_master_stopped():
     with Simulation(3, architecture="single") as cluster:
         cluster.stop("n1")

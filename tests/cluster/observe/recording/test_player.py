@@ -147,7 +147,6 @@ def test_evicted_position_moves_to_the_earliest_fact() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_timeline_shows_its_range_marks_and_position() -> None:
     playback = PlaybackController()
     playback.buffer = playback.timeline = tape()
@@ -230,7 +229,6 @@ def test_seek_before_the_start_shows_the_first_drawable_view() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_notice_of_a_new_speed_has_this_wording() -> None:
     _, notice = apply_playback_command(pressed(Player(), "freeze"), "slower", tape(), NOW)
     assert notice == "Speed set to ½×. Press space to play."

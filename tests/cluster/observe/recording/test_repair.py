@@ -227,7 +227,6 @@ def test_every_intact_chunk_survives_random_damage(whole: bytes, path: Path, see
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_reports_of_damage_have_this_wording(whole: bytes, path: Path) -> None:
     found = parts(whole, path)
     view, chunk = (next(part for part in found if part[0] == kind) for kind in "SE")

@@ -117,7 +117,6 @@ async def test_a_recording_plays_from_its_beginning_and_every_mark_can_be_jumped
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_every_screen_can_show_the_past_of_a_live_cluster() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:

@@ -196,7 +196,6 @@ async def test_the_step_of_a_finding_about_a_lost_primary_is_not_repeated() -> N
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("architecture", ["masterless", "majority"])
 async def test_a_truncated_history_shows_no_running_node_as_joining(architecture) -> None:
     scene = await attach_after_kill(architecture, "n1", 30).scene()
@@ -238,7 +237,6 @@ def test_the_history_ends_where_the_stream_begins() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_a_detection_that_the_history_lacks_is_not_measured() -> None:
     attachment = attach_after("kill")
     measured, unmeasured = await attachment.scene(), await attachment.scene(attachment.now)

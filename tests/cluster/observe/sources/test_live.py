@@ -467,7 +467,6 @@ async def test_cluster_snapshot_can_wait_for_the_first_pulse() -> None:
         assert poll.view.nodes[N1].view_digest == "v"
 
 
-@pytest.mark.wording
 async def test_message_for_a_server_that_sends_no_facts() -> None:
     async with windows(N1) as (window,):
         window.junk = b"\xc1 nonsense"

@@ -104,7 +104,6 @@ def test_peer_that_saw_the_return_first_adopts_the_new_epoch() -> None:
     assert {story.view.nodes[n].beliefs[M1].epoch for n in (M2, S1)} == {2}
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [(120, 36), (80, 24)])
 def test_recovery_screen_shows_failover_and_omits_unreported_stages(
     size: tuple[int, int],
@@ -116,7 +115,6 @@ def test_recovery_screen_shows_failover_and_omits_unreported_stages(
     assert_golden_body(f"foreign-led-recovery-{size[0]}x{size[1]}", frame)
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [(120, 36), (80, 24)])
 def test_before_a_first_failure_the_stages_of_a_failover_are_listed(size: tuple[int, int]) -> None:
     story = Story()
@@ -131,7 +129,6 @@ def test_before_a_first_failure_the_stages_of_a_failover_are_listed(size: tuple[
     assert all(word in head for word, head in zip(words, heads, strict=True)), heads
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [(120, 36), (80, 24)])
 def test_the_ring_screen_marks_masters_and_counts_slots(size: tuple[int, int]) -> None:
     frame = ring.paint(replaced(), *size)
@@ -211,7 +208,6 @@ def test_different_slot_table_names_the_node_and_is_no_alarm() -> None:
     assert reasons(story.view, story.at) == []
 
 
-@pytest.mark.wording
 def test_times_below_the_polling_interval_are_not_shown_as_zero() -> None:
     frame = matrix.paint(replaced(), 120, 36)
     text = "\n".join(frame.lines())

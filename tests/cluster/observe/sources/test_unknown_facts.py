@@ -76,7 +76,6 @@ def test_unknown_kind_is_logged_as_muted_and_not_counted_as_lost() -> None:
     assert "moon.phase" in view.events[-1].text
 
 
-@pytest.mark.wording
 def test_log_line_for_a_fact_of_an_unknown_kind() -> None:
     view = fold(view_at(QUIET), [decode_facts(newer(["moon.phase", 4]))[1]])
     text = "\n".join(paint(replace(scene_at(QUIET), view=view, now=QUIET + 2), 80, 24).lines())

@@ -33,7 +33,6 @@ from tui.dashboard.simulated_source import SimSource
 from tui.scene import Scene
 from tui.screens.recovery import screen as recovery
 
-pytestmark = pytest.mark.wording
 OTHERS = NAMES[:2]
 
 

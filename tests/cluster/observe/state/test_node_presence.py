@@ -76,7 +76,6 @@ def test_partition_is_reported_as_a_partition_throughout(
             assert state.cut_off or state.word == "alive", context
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(("verb", "subject"), CUTS)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_no_forecast_describes_a_partition_as_a_death(verb: str, subject: str, seed: int) -> None:

@@ -59,7 +59,6 @@ def test_hints_for_the_other_side_wait_for_reconnection() -> None:
     assert kept_back.when == RECONNECTED
 
 
-@pytest.mark.wording
 def test_overview_and_matrix_report_the_same_split() -> None:
     scene = Scene(split(), AT)
     (claim,) = (c for c in check_guarantees(scene) if c.text == "Nodes agree on membership")
@@ -72,7 +71,6 @@ def test_a_disagreement_names_all_that_are_cut_off() -> None:
     assert {d.text for d in split().disagreements if not d.ended} == {isolated_nodes_text([N1, N2])}
 
 
-@pytest.mark.wording
 def test_wording_of_nodes_that_are_cut_off() -> None:
     assert [isolated_nodes_text([N1, N2]), isolated_nodes_text([N2])] == [
         "n1 n2 are cut off",
@@ -80,7 +78,6 @@ def test_wording_of_nodes_that_are_cut_off() -> None:
     ]
 
 
-@pytest.mark.wording
 def test_node_on_the_same_side_is_not_late_to_detect_a_death() -> None:
     view = split()
     for incident in view.incidents:

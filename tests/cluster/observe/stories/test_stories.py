@@ -135,7 +135,6 @@ def test_message_counts_as_lost_only_after_a_delay() -> None:
     assert any(arrow.lost for arrow in late.arrows)
 
 
-@pytest.mark.wording
 def test_wording_of_lost_messages_and_accusations() -> None:
     seen, now = view()
     index = TraceIndex(seen.trace)

@@ -67,7 +67,6 @@ def test_node_filter_shows_only_its_suspicions() -> None:
     assert {story.subject for story in about} == {"accusation"}
 
 
-@pytest.mark.wording
 def test_filter_without_matches_explains_how_to_clear_it() -> None:
     scene = looked(death(), only=TraceFilter("operation", "nobody/wrote/this"))
     assert displayed_trace(scene.view, scene.now, scene.story_selection) is None
@@ -76,7 +75,6 @@ def test_filter_without_matches_explains_how_to_clear_it() -> None:
     assert "Press f to show all stories" in screen_text
 
 
-@pytest.mark.wording
 def test_only_drawn_gossip_is_counted() -> None:
     scene = looked(death(), gossip=True, true_scale=True)
     story = displayed_trace(scene.view, scene.now, scene.story_selection)

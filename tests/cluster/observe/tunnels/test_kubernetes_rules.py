@@ -236,7 +236,6 @@ async def test_running_pod_replaces_a_seed_that_is_not_a_pod(kubectl):
             assert resolve_seed_address("db-1:7") == "db-1:7"
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(("pods", "subject"), [("a", "Pod a is"), ("ba", "Pods a and b are")])
 def test_wording_of_pods_outside_the_cluster(pods, subject):
     assert non_member_pod_findings(pods)[0].impact == f"{subject} running but not in the cluster"

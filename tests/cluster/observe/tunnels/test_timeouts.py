@@ -12,7 +12,6 @@ from tests.masterless.adapters.redis.scenarios.outages import FAILOVER
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("is_mapped", "causes"), [(False, "paused or hung"), (True, "down, paused or hung")]
 )

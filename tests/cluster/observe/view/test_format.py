@@ -17,7 +17,6 @@ from cluster.observe.view.format import (
 )
 
 
-@pytest.mark.wording
 def test_duration_is_short_and_never_rounds_to_zero() -> None:
     texts = {
         0: "0 ms",
@@ -34,12 +33,10 @@ def test_duration_is_short_and_never_rounds_to_zero() -> None:
     assert duration(200_000_000, use_minutes=False) == "200 s"
 
 
-@pytest.mark.wording
 def test_a_latency_that_would_round_to_zero_is_described_in_words() -> None:
     assert [after_latency(us) for us in (0, 49, 50)] == ["at once", "at once", "after 0.1 ms"]
 
 
-@pytest.mark.wording
 def test_latency_is_in_milliseconds_below_one_second() -> None:
     assert [latency(us) for us in (400, 12_000, 500_000, 1_200_000)] == [
         "0.4 ms",

@@ -74,7 +74,6 @@ def test_a_fault_or_a_refutation_ends_a_group(between: EventLine) -> None:
     ]
 
 
-@pytest.mark.wording
 def test_each_side_of_a_split_gets_one_row() -> None:
     pairs = [(a, b) for a in NODES for b in NODES if (a in NODES[:2]) != (b in NODES[:2])]
     lines = [line(at, node, "dead", subject) for at, (node, subject) in enumerate(pairs)]
@@ -84,7 +83,6 @@ def test_each_side_of_a_split_gets_one_row() -> None:
     ]
 
 
-@pytest.mark.wording
 def test_all_is_used_only_if_every_other_node_reported() -> None:
     nodes = [NodeId(f"n{number}") for number in range(13)]
     lines = [line(at, node, "dead", "n0") for at, node in enumerate(nodes[1:])]
@@ -92,7 +90,6 @@ def test_all_is_used_only_if_every_other_node_reported() -> None:
     assert merge_lines(lines[1:], nodes)[0].texts[0] == "11 nodes declared n0 dead"
 
 
-@pytest.mark.wording
 def test_nodes_declared_a_death_only_if_none_of_them_was_told() -> None:
     own = [line(at, node, "dead", "n1") for at, node in enumerate(NODES[1:])]
     one_told = [*own[:-1], replace(own[-1], decided=False)]
@@ -115,7 +112,6 @@ def test_an_important_row_displaces_newer_rows_only_while_it_is_recent() -> None
         assert [row.kind for row in most_informative_rows(rows, 1)] == [kind]
 
 
-@pytest.mark.wording
 def test_a_count_of_sampled_nodes_says_so() -> None:
     nodes = [NodeId(f"n{number}") for number in range(1000)]
     lines = [line(at, name, "node.start") for at, name in enumerate(nodes[:32])]
@@ -154,19 +150,16 @@ def test_a_suspicion_that_was_refuted_at_once_is_not_highlighted() -> None:
     assert [row.kind for row in most_informative_rows(merge_lines(lines, NODES), 1)] == ["alive"]
 
 
-@pytest.mark.wording
 def test_a_short_row_says_who_declared_several_nodes_dead() -> None:
     lines = [line(0, node, "dead", subject) for node in NODES[:2] for subject in NODES[2:]]
     assert all(re.match("(n1 n2|2 nodes) (marked|lost) ", text) for text in brief_texts(lines))
 
 
-@pytest.mark.wording
 def test_no_node_seems_to_deliver_hints_to_itself() -> None:
     lines = [line(0, "n3", "hints.delivered", "n5"), line(1, "n5", "hints.delivered", "n4")]
     assert merge_lines(lines, NODES)[0].texts[0] == "n3, n4 and n5 exchanged hints"
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("pairs", "sides", "text"),
     [
@@ -182,7 +175,6 @@ def test_nodes_that_suspect_each_other_are_not_listed_as_failed(pairs, sides, te
     assert row.texts[0] == text
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("kind", [kind for kind, each in WORDINGS.items() if each.text])
 def test_no_wording_of_a_partial_row_lists_or_counts_its_nodes(kind: str) -> None:
     pairs = [(node, subject) for subject in NODES[2:] for node in NODES[:2]]

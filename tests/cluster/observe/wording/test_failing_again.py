@@ -79,7 +79,6 @@ def test_kill_during_hint_delivery_opens_a_new_incident() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_wording_of_the_summary_of_a_return() -> None:
     teller = back_with_hints()
     teller.kill(N4, AGAIN)

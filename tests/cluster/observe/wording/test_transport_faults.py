@@ -16,7 +16,6 @@ from cluster.values.members import NOBODY, NodeId
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("kind", "peers", "amounts", "line"),
     [
@@ -37,7 +36,6 @@ def test_transport_fault_is_logged_as_one_short_line(
     assert phrase.text == line
 
 
-@pytest.mark.wording
 def test_log_has_the_loss_that_the_user_asked_for_and_not_the_share_of_one_end() -> None:
     asked = FaultInjected("loss", N1, (), "50 %", ((NOBODY, 50),))
     share = FaultInjected("loss", N1, (), "", ((NOBODY, 29),))

@@ -241,7 +241,6 @@ def test_advice_to_give_up_the_other_cluster_ends_in_one_cluster(kind) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_single_poll_does_not_say_how_long_two_masters_have_existed() -> None:
     two = TwoClusters("failover")
     two.world.network.partition((NodeId("n1"),), (NodeId("n2"), NodeId("n3")))

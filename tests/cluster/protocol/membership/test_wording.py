@@ -13,8 +13,6 @@ from cluster.values.members import Claim, MemberState, NodeId
 from tests.cluster.protocol.membership.lone_node import EPOCH, Lone, claim, packet
 from tests.support.world import World
 
-pytestmark = pytest.mark.wording
-
 LATER = claim("n1", epoch=EPOCH + 5)
 EARLIER = claim("n1", epoch=EPOCH - 5)
 

@@ -336,7 +336,6 @@ def test_request_for_an_out_of_range_leaf_is_rejected(world: World) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_wording_of_rejected_comparisons(world: World) -> None:
     assert compare_under_another_ring(world).refused == "n1 follows another ring"
     assert compare_a_leaf_out_of_range(world).refused == "no such leaf"

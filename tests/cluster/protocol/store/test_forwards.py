@@ -50,7 +50,6 @@ def test_write_is_indeterminate_if_only_the_second_forward_is_rejected() -> None
     assert answer.outcome == "maybe written"
 
 
-@pytest.mark.wording
 def test_timeout_of_a_forwarded_write_does_not_invent_a_quorum() -> None:
     world = World(5)
     world.until(world.agreed, 10)

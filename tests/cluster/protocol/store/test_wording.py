@@ -18,8 +18,6 @@ from cluster.sim.simulator import NO_SPACE
 from cluster.values.members import MemberState, NodeId
 from tests.support.world import World
 
-pytestmark = pytest.mark.wording
-
 LIMITS = DataConfig(set_elements_max=3, map_fields_max=1, value_bytes_max=400)
 
 

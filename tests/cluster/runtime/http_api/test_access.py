@@ -130,7 +130,6 @@ def test_node_and_commands_take_the_rest_of_the_line_and_warn_about_a_space(
     assert not [word for word in ("fedc", "laptop") if word in logged + printed]
 
 
-@pytest.mark.wording
 def test_warning_about_a_label_says_that_the_whole_line_is_sent(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

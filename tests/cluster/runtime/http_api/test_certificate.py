@@ -88,7 +88,6 @@ def test_weak_key_is_rejected_with_the_reason_of_openssl(tmp_path) -> None:
 @pytest.mark.slow
 @pytest.mark.smoke
 @pytest.mark.real
-@pytest.mark.wording
 @pytest.mark.parametrize("form", ["PKCS8", "TraditionalOpenSSL"])
 def test_encrypted_key_without_a_terminal(tmp_path, form) -> None:
     files = certificate(tmp_path)
@@ -99,7 +98,6 @@ def test_encrypted_key_without_a_terminal(tmp_path, form) -> None:
     assert not load_without_terminal(files, "sesame\n")[0]
 
 
-@pytest.mark.wording
 def test_running_node_reports_that_a_renewed_key_is_encrypted(tmp_path) -> None:
     files = certificate(tmp_path)
     loaded = Certificate(*files)

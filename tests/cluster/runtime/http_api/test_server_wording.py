@@ -5,16 +5,12 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-import pytest
-
 from cluster.runtime.http_api.access import AccessTokens
 from cluster.runtime.http_api.certificate import FAILURES_BEFORE_WARNING, Certificate
 from cluster.runtime.http_api.routes_kv import _surviving_versions_note
 from cluster.util.text_files import SecretError
 from tests.cluster.runtime.http_api.certificates import certificate
 from tests.cluster.runtime.wording import assert_wording, error_text
-
-pytestmark = pytest.mark.wording
 
 
 def test_server_messages(tmp_path: Path) -> None:

@@ -79,7 +79,6 @@ def test_large_simulation_samples_some_nodes_and_counts_all() -> None:
 
 @pytest.mark.slow
 @pytest.mark.long
-@pytest.mark.wording
 def test_wording_of_a_sampled_world() -> None:
     healthy, view, _ = watch_a_large_world()
     assert "120 nodes serve reads and writes" in verdict(healthy, healthy.at).text

@@ -416,7 +416,6 @@ def test_owner_that_serves_a_key_it_lacks_is_detected() -> None:
     assert KEY in error.message
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("scenario", "phrase"),
     [

@@ -214,7 +214,6 @@ def test_set_implementation_satisfies_the_invariant() -> None:
     finds(lambda: story.invariant.check_key(SET, made(*changes[:2]), "n3"), "element-resurrected")
 
 
-@pytest.mark.wording
 def test_wording_of_violations() -> None:
     story = Story()
     story.did("count", amount=5, after={"a": 1})

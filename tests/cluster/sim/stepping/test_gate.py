@@ -203,7 +203,6 @@ def test_number_of_waiting_commands_is_bounded(nodes):
         nodes.apply("drop n1 n2 read")
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("kind", "body", "label"),
     [

@@ -17,7 +17,6 @@ pytest.importorskip("cassandra")
 from tests.masterless.adapters.cassandra import scenarios
 from tests.masterless.adapters.wording import GoldenMessages
 
-pytestmark = pytest.mark.wording
 GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), scenarios, random_ports=True)
 
 

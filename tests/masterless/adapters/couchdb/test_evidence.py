@@ -168,7 +168,6 @@ async def test_full_disk_is_found_without_another_copy(
     await inspector.finds("idle-member")
 
 
-@pytest.mark.wording
 async def test_failing_writes_come_before_the_faults_of_single_copies(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:

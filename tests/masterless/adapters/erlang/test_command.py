@@ -88,7 +88,6 @@ async def test_wrong_cookie_error_omits_the_cookie() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("words", "sentence"),
     [

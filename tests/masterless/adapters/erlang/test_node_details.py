@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from cluster.values.snapshot import ProcessRow
 from masterless.adapters.erlang.dist.terms import Atom, ErlangRecord, Map, Term
 from masterless.adapters.erlang.node_details import NodeResponses, ProcessCount, detail_rows
@@ -22,7 +20,6 @@ def test_node_without_responses_has_no_lines() -> None:
     assert detail_rows(NodeResponses()) == ()
 
 
-@pytest.mark.wording
 def test_each_reported_value_has_a_line() -> None:
     responses = NodeResponses(
         run_queue=3,
@@ -64,7 +61,6 @@ def test_each_reported_value_has_a_line() -> None:
     }
 
 
-@pytest.mark.wording
 def test_counted_and_undecodable_values_have_lines() -> None:
     answers = NodeResponses(groups=(), groups_total=100_001, unread={"global:registered_names"})
     assert dict(detail_rows(answers)) == {

@@ -118,7 +118,6 @@ def text_lines(frame: Frame) -> list[str]:
     return ["".join(chars) for chars in frame.chars]
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_recovery_of_an_erlang_node_has_no_suspicion(size: tuple[int, int]) -> None:
     frame = recovery.paint(scene(), *size)
@@ -127,7 +126,6 @@ def test_recovery_of_an_erlang_node_has_no_suspicion(size: tuple[int, int]) -> N
     assert_golden_body(f"foreign-erlang-recovery-{size[0]}x{size[1]}", frame)
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_matrix_headers_omit_a_shared_host(size: tuple[int, int]) -> None:
     lines = text_lines(matrix.paint(scene(), *size))
@@ -136,7 +134,6 @@ def test_matrix_headers_omit_a_shared_host(size: tuple[int, int]) -> None:
     assert "0.5" not in head
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_overview_omits_a_shared_host(size: tuple[int, int]) -> None:
     lines = text_lines(home.paint(scene(), *size))
@@ -144,14 +141,12 @@ def test_overview_omits_a_shared_host(size: tuple[int, int]) -> None:
     assert "@" not in row.partition("││")[2]
 
 
-@pytest.mark.wording
 def test_the_log_names_the_reporter_and_the_subject() -> None:
     lines = text_lines(events.paint(replace(scene(), filter="shop"), 120, 36))
     assert any("shop1@10.0.0.5 marked shop3@10.0.0.5 as dead" in line for line in lines)
     assert any("shop3@10.0.0.5 hung up" in line for line in lines)
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_node_screen_matches_golden_file(size: tuple[int, int]) -> None:
     assert_golden_body(
@@ -159,7 +154,6 @@ def test_node_screen_matches_golden_file(size: tuple[int, int]) -> None:
     )
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_an_application_is_shown_as_a_tree(size: tuple[int, int]) -> None:
     assert_golden_body(
@@ -167,7 +161,6 @@ def test_an_application_is_shown_as_a_tree(size: tuple[int, int]) -> None:
     )
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_diagnosis_of_a_dead_node_has_a_step_instead_of_details(size: tuple[int, int]) -> None:
     text = "\n".join(text_lines(home.paint(scene(), *size)))
@@ -175,7 +168,6 @@ def test_diagnosis_of_a_dead_node_has_a_step_instead_of_details(size: tuple[int,
     assert "limit of" not in text
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("phases", [((), (LOST,), (), NAMES), ((), (LOST,), NAMES)])
 def test_recovery_panel_omits_an_earlier_incident_during_a_total_outage(phases) -> None:
     lines = text_lines(home.paint(scene(phases), 120, 36))
@@ -211,7 +203,6 @@ def test_keys_lead_from_a_node_to_its_applications_and_back() -> None:
     assert apply_shortcut(Selection("node"), "applications", untold, START).screen == "node"
 
 
-@pytest.mark.wording
 def test_help_lists_the_applications_shortcut_only_if_available() -> None:
     for shown, expected in ((scene(), True), (Scene(ClusterView(), START), False)):
         frame = Frame(120, 55)
@@ -238,7 +229,6 @@ def test_unconnected_nodes_do_not_agree() -> None:
     assert not build_status(view, START).fine
 
 
-@pytest.mark.wording
 def test_status_omits_columns_that_erlang_does_not_report() -> None:
     shown = scene()
     document = build_status(shown.view, shown.now)

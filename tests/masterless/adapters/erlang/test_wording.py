@@ -9,7 +9,6 @@ from tests.masterless.adapters.erlang.fake import Fake, plain
 from tests.masterless.adapters.erlang.polling import NAME, until, watched
 from tests.masterless.adapters.erlang.scenarios import SCENARIOS, findings_of
 
-pytestmark = pytest.mark.wording
 TEXT_FIELDS = ("impact", "cause", "next_step", "short_cause", "short_step", "first_step")
 EXPORT = "export each side's data, because rejoining keeps only one side's writes"
 FINDINGS = {

@@ -51,7 +51,6 @@ async def test_member_between_two_unconnected_members_is_needed(cluster: Recorde
     assert (("n2",), 1) in requirements(await poll_of(cluster))
 
 
-@pytest.mark.wording
 async def test_silent_address_might_be_a_moved_member(cluster: Recorded, monkeypatch) -> None:
     shorten(monkeypatch, 0.5, "REQUEST_TIMEOUT_S", "FIRST_REQUEST_TIMEOUT_S")
     cluster.answers["9"] = dict(cluster.answers[AT_N2])
@@ -128,7 +127,6 @@ async def test_member_without_a_link_to_the_leader_can_follow_the_next(cluster, 
     assert predict_outage(seen.view, seen.poll.at, [stopped]).outcome == outcome
 
 
-@pytest.mark.wording
 async def test_learner_is_not_counted_as_serving(cluster: Recorded) -> None:
     for answers in cluster.answers.values():
         answers[MEMBERS] = answers[MEMBERS].replace('"name":"n3"', '"name":"n3","isLearner":true')
@@ -145,7 +143,6 @@ async def test_token_is_renewed_after_a_change_of_roles(cluster: Recorded, monke
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_dead_learner_neither_stops_service_nor_helps_an_election(cluster: Recorded) -> None:
     for answers in cluster.answers.values():
         answers[MEMBERS] = answers[MEMBERS].replace('"name":"n3"', '"name":"n3","isLearner":true')

@@ -39,7 +39,6 @@ async def test_picture_yields_its_space_without_a_quorum(case):
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_member_that_starts_after_the_first_poll_was_not_cut_off(monkeypatch):
     cluster = Recorded(monkeypatch, "dead")
     try:

@@ -23,7 +23,6 @@ from tui.scene import Scene
 from tui.screens.ring import screen as ring
 from tui.screens.sheets.explanation import find_glossary_words
 
-pytestmark = pytest.mark.wording
 GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), scenarios, random_ports=True)
 
 

@@ -97,7 +97,6 @@ def test_master_names_its_successor_only_if_a_failover_would_lose_much() -> None
     assert words(MASTER) == [], "an older server reports no offsets"
 
 
-@pytest.mark.wording
 def test_wording_of_lag_and_backlog() -> None:
     loading = ReplicationOffset("loading", 0)
     assert bus_queue_rows({B: 4_096}, NAMES) == [("waits on its bus", "4.1 kB, most to s1")]

@@ -22,7 +22,6 @@ from tests.masterless.adapters.wording import GoldenMessages
 from tui.screens.recovery import screen as recovery
 from tui.screens.ring import screen as ring
 
-pytestmark = pytest.mark.wording
 GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), outages, losses, writes, access)
 NOBODY = "no Redis server responds at h:1"
 ERRORS = [

@@ -14,7 +14,6 @@ from masterless.cli.errors import CommandError
 from tests.masterless.adapters.serf.fake import Agent
 from tests.masterless.adapters.serf.scenarios import CLUSTERS, FAILURES, result_of
 
-pytestmark = pytest.mark.wording
 TEXT_FIELDS = ("impact", "cause", "next_step", "short_cause", "short_step")
 FINDINGS = {
     "stopped, identified by port": [],

@@ -47,7 +47,6 @@ def test_command_accepts_every_schedule_and_architecture() -> None:
 
 @pytest.mark.slow
 @pytest.mark.long
-@pytest.mark.wording
 def test_table_has_an_availability_strip_and_a_verdict_per_architecture() -> None:
     ran = run("--faults", "kill-master", "--architecture", "masterless", "single")
     assert ran.returncode == 0, ran.stderr
@@ -108,7 +107,6 @@ def test_invalid_arguments_are_rejected_before_anything_runs(
     assert not output.out
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(("command", "text"), INVALID_ARGUMENTS.items())
 def test_wording_of_invalid_arguments(
     command: str, text: str, capsys: pytest.CaptureFixture[str]
@@ -197,7 +195,6 @@ def test_strip_shows_a_single_failure_among_many_successes() -> None:
 
 @pytest.mark.slow
 @pytest.mark.long
-@pytest.mark.wording
 def test_svg_export_has_the_full_verdict_of_each_selected_architecture(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -94,7 +94,6 @@ def test_help_rejects_a_long_text_without_repeating_it(capsys: pytest.CaptureFix
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_a_page_takes_precedence_over_the_plural_of_a_term(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
@@ -120,7 +119,6 @@ def test_links_become_the_command_that_shows_the_linked_page() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_misspelled_argument_gets_a_suggestion(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

@@ -80,7 +80,6 @@ def test_recording_of_an_external_system_lists_its_failure(path, status, subject
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_failover_report_covers_the_whole_outage(capsys) -> None:
     main(["incidents", str(REDIS), "--markdown"])
     lines = capsys.readouterr().out.splitlines()
@@ -166,7 +165,6 @@ def test_plain_text_uses_the_stage_names_of_the_system(capsys) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_impact_is_unknown_without_a_recording() -> None:
     with Recording(TESTS / "cluster/observe/recording/killed-n3.rec") as recording:
         facts = [f for n in range(len(recording.starts)) for f in recording.read_chunk(n).facts]
@@ -175,7 +173,6 @@ def test_impact_is_unknown_without_a_recording() -> None:
     assert lines[lines.index("### Impact") + 2].startswith("Unknown")
 
 
-@pytest.mark.wording
 def test_worst_impact_spans_its_repeats_and_lost_data_comes_first() -> None:
     polls = (None, None, FULL, None, FULL, None)
     lines = incident_report(read_history(PolledTimeline(*polls)), [])
@@ -214,7 +211,6 @@ def test_stalls_with_different_alarms_are_one_kind_of_incident() -> None:
     assert sum(line.startswith("## Summary: 3 ") for line in lines) == 1
 
 
-@pytest.mark.wording
 def test_open_incident_names_what_remains_after_its_worst_impact() -> None:
     lasting = Finding("copies-missing", "One copy is left")
     lines = incident_report(read_history(PolledTimeline(None, FULL, FULL, lasting, lasting)), [])
@@ -225,7 +221,6 @@ def test_open_incident_names_what_remains_after_its_worst_impact() -> None:
     ]
 
 
-@pytest.mark.wording
 def test_outage_whose_diagnosis_changes_has_one_row_and_one_cause() -> None:
     hang = Finding("queries-refused", "Writes hang", "e1 is slow", (NODE,), subcode="hung")
     fail = Finding("queries-refused", "Writes fail", "e1 is down", (NODE,), subcode="down")
@@ -251,7 +246,6 @@ def test_summary_keeps_the_longest_outage_and_the_open_incident() -> None:
     assert sections[1:] == ["## Long", "## Open"]
 
 
-@pytest.mark.wording
 def test_worst_impact_omits_lesser_problems_with_the_same_code() -> None:
     memory = Finding(FULL.code, "Publishers are blocked", subcode="rabbitmq-memory-alarm")
     lines = incident_report(read_history(PolledTimeline(None, None, memory, FULL, FULL, None)), [])

@@ -181,7 +181,6 @@ def test_numeric_arguments_are_encoded_as_the_api_expects(words: list[str], body
         (["--type", "map", "--field", "f", "--set", "a"], "a counter field (see --field-type)"),
     ],
 )  # fmt: skip
-@pytest.mark.wording
 def test_invalid_update_prints_a_one_line_error(
     words: list[str], says: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -316,7 +315,6 @@ def test_share_is_rounded_as_on_the_dashboard() -> None:
     assert "21.4%" in row
 
 
-@pytest.mark.wording
 def test_clock_skew_is_attributed_to_the_node_or_the_local_machine() -> None:
     view, day = view_at(QUIET), 86_400 * SECOND
 

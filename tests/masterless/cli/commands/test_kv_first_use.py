@@ -152,7 +152,6 @@ def test_replace_and_context_exclude_each_other(run: Run) -> None:
     assert run("kv", "put", "a", "1", "--replace", "--context", "x", "--at", AT).status == 2
 
 
-@pytest.mark.wording
 @pytest.mark.usefixtures("cluster")
 def test_outcome_is_in_words_only_in_a_terminal(run: Run) -> None:
     for words, outcome in (
@@ -215,13 +214,11 @@ def test_kill_and_down_print_the_signal_to_send(run: Run) -> None:
         assert (refusal.status, "4242" in refusal.err) == (2, False)
 
 
-@pytest.mark.wording
 def test_expected_words_suggest_the_right_subcommand(run: Run) -> None:
     assert "did you mean put?" in run("kv", "set", "a", "3").err
     assert "did you mean list?" in run("kv", "keys").err
 
 
-@pytest.mark.wording
 def test_refused_fault_ends_with_one_period(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     view = scene_at(QUIET).view
     nodes = {name: replace(node, faults_allowed=False) for name, node in view.nodes.items()}
@@ -277,7 +274,6 @@ def test_redirected_advice_escapes_a_binary_key(run: Run) -> None:
     assert "get $'b\\377' " in run("kv", "put", "b\udcff", "2", "--no-replace", "--at", AT).err
 
 
-@pytest.mark.wording
 def test_a_placeholder_for_a_long_value_is_explained(cluster: Simulation, run: Run) -> None:
     cluster.client().put("cart", "old")
     put = run("kv", "put", "cart", "x" * 3000, "--no-replace", "--at", AT, in_terminal=True)

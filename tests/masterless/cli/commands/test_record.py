@@ -51,7 +51,6 @@ def test_wrong_calls_exit_with_their_status_and_one_line(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_wrong_calls_have_this_wording(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     for words, _, phrase in wrong_calls(tmp_path):
         assert phrase in said(capsys, *words)[1]

@@ -110,7 +110,6 @@ def test_removed_node_is_informational() -> None:
     assert (report.fine, report.removed) == (True, ["n2"])
 
 
-@pytest.mark.wording
 def test_table_has_a_row_per_node_and_per_room() -> None:
     report = rooms_report(
         place("a", N10, queue=2), place("b", N2, queue=5), place("c", N2, queue=1)
@@ -181,7 +180,6 @@ def test_invalid_room_list_is_parsed_as_none(body: bytes) -> None:
 TOKEN = '{"number":3,"node":"n2","epoch":1}'
 
 
-@pytest.mark.wording
 def test_note_names_the_responding_node_and_its_token() -> None:
     call = RoomReply("r", "call", 200, "n2", TOKEN, b'{"players":3}')
     assert format_reply_outcome(call) == "r on n2 replied (token 3 of n2)"
@@ -231,7 +229,6 @@ def test_reply_is_formatted_as_json(body: bytes, reply: object) -> None:
         (["rooms"], 2, "ADDRESS"),
     ],
 )
-@pytest.mark.wording
 def test_usage_error_prints_one_line(words: list[str], code: int, sentence: str) -> None:
     ran = run(*words)
     assert ran.returncode == code
@@ -244,7 +241,6 @@ def test_command_and_protocol_accept_the_same_room_names() -> None:
     assert ROOM_NAME == ROOM_NAME_PATTERN
 
 
-@pytest.mark.wording
 def test_help_examples_are_valid_quiz_messages() -> None:
     from cluster.node.rooms.behaviour import UnknownMessageError
     from cluster.node.rooms.quiz import CrashAskedError, QuizBehaviour

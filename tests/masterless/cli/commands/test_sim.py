@@ -69,7 +69,6 @@ def test_full_disk_leaves_existing_history_files_intact(
 
 @pytest.mark.slow
 @pytest.mark.long
-@pytest.mark.wording
 def test_output_starts_with_the_options_and_ends_with_a_summary() -> None:
     ran = run("--check", "--seed", "1", "--faults", "kills", "--nodes", "3", "--for", "3s")
     assert ran.returncode == 0, ran.stderr
@@ -163,7 +162,6 @@ def test_interrupted_sweep_reports_its_progress() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_wording_of_an_interrupted_sweep() -> None:
     _, first_line, summary, _ = interrupt_sweep()
     assert first_line.startswith("seeds 1..5000")

@@ -107,7 +107,6 @@ def test_full_disk_leaves_a_readable_partial_recording(
         assert recording.count > 100
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(("words", "text"), INVALID_ARGUMENTS)
 def test_wording_of_invalid_arguments(
     words: list[str], text: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -117,7 +116,6 @@ def test_wording_of_invalid_arguments(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_wording_of_progress_and_of_an_existing_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -132,7 +130,6 @@ def test_wording_of_progress_and_of_an_existing_file(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.usefixtures("small_disk")
 def test_wording_of_a_full_disk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     masterless.main([*WORLD, "--record", str(tmp_path / "a.rec")])

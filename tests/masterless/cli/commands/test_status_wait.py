@@ -19,7 +19,6 @@ from tests.system.truth.runs.late_observer import LateObserver, Schedule
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("options", [(), ("--json",)])
 def test_a_successful_wait_is_ready_while_anti_entropy_runs(options, monkeypatch, capsys) -> None:
     cluster = LateObserver(Schedule((15, ("kill", "n2"), 3, ("start", "n2"), 3), 3, config=LAN))

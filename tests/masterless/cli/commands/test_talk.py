@@ -197,7 +197,6 @@ def test_unwritable_output_files_are_rejected_at_startup(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_errors_about_output_files_have_this_wording(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -206,7 +205,6 @@ def test_errors_about_output_files_have_this_wording(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_option_without_effect_names_the_option_that_it_requires(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

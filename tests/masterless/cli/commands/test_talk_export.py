@@ -122,7 +122,6 @@ overlay mesh
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_animation_is_exported_as_frames_including_the_last() -> None:
     collector, deck = ScreenshotCollector(120, 36), read(FILMS)
     report = asyncio.run(

@@ -69,7 +69,6 @@ def test_transfers_report_source_bytes_rate_and_state() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_cancelled_transfer_is_not_reported_as_running() -> None:
     """A cancelled partition transfer doesn't resume automatically, so the message must tell the
     operator what to do.
@@ -258,7 +257,6 @@ def test_plan_names_a_full_disk_only_if_it_would_receive_partitions() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("gone", [("n3",), ("n2", "n3")])
 def test_forget_predicts_whether_writes_fail(gone: tuple[NodeId, ...]) -> None:
     world = World(3)

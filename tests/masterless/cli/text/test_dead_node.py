@@ -46,7 +46,6 @@ def _run(monkeypatch, capsys):
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_ring_has_headings_and_marks_only_the_dead_owner(run) -> None:
     headings, *rows = (re.split(" {2,}", line) for line in run("ring").splitlines()[1:-1])
     assert headings == ["partition", "owner 1", "owner 2", "owner 3"]
@@ -57,7 +56,6 @@ def test_ring_has_headings_and_marks_only_the_dead_owner(run) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_members_says_whose_view_a_row_is(run) -> None:
     assert run("members").splitlines() == [
         "seen by  n1    n2     n3",
@@ -108,7 +106,6 @@ def printed_advice(monkeypatch, capsys, view, now: int) -> tuple[list[str], list
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("architecture", ["masterless", "primary", "failover", "majority"])
 def test_a_killed_node_of_up_has_one_printed_step(monkeypatch, capsys, architecture) -> None:
     cluster = cluster_after("kill", architecture)
@@ -123,7 +120,6 @@ def test_a_killed_node_of_up_has_one_printed_step(monkeypatch, capsys, architect
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("verb", "nodes_of_up"),
     [("pause", "n1 n2 n3"), ("kill", "n2 n3"), ("kill", "n1")],
@@ -140,7 +136,6 @@ def test_the_signal_is_offered_only_if_it_restarts_the_node(verb: str, nodes_of_
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_the_signal_names_the_nodes_that_have_left() -> None:
     cluster = cluster_after("kill")
     view = cluster.view_from(ALL)
@@ -152,7 +147,6 @@ def test_the_signal_names_the_nodes_that_have_left() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_advice_for_a_running_node_that_refuses_connections_points_to_its_log() -> None:
     cluster = cluster_after("kill")
     cluster.simulation.run(10)
@@ -161,7 +155,6 @@ def test_advice_for_a_running_node_that_refuses_connections_points_to_its_log() 
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_steps_for_a_bad_disk_need_evidence(monkeypatch, capsys) -> None:
     cluster = cluster_after("kill")
     printed, steps = printed_advice(monkeypatch, capsys, cluster.view_from(ALL), cluster.now)
@@ -171,7 +164,6 @@ def test_steps_for_a_bad_disk_need_evidence(monkeypatch, capsys) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("is_n5_down", [False, True])
 def test_wiped_nodes_get_a_harmless_step_first(monkeypatch, capsys, is_n5_down: bool) -> None:
     simulation = masterless.Simulation(5)
@@ -197,7 +189,6 @@ def test_a_destructive_step_is_shown_only_after_another_step() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_a_paused_node_of_up_gets_only_the_signal_that_resumes_it(monkeypatch) -> None:
     cluster = DrillCluster(Schedule((), 3, "masterless", config=DEMO))
     cluster.do("pause", "n1")

@@ -101,7 +101,6 @@ def test_the_advice_to_copy_keys_lists_them_on_the_losing_master(hidden) -> None
 
 @pytest.mark.slow
 @pytest.mark.long
-@pytest.mark.wording
 def test_a_node_that_only_sends_gets_its_port_and_the_firewall() -> None:
     cluster = WatchedCluster(Scenario("none"))
     for peer in ("n1", "n2", "n4", "n5"):
@@ -116,7 +115,6 @@ def test_a_node_that_only_sends_gets_its_port_and_the_firewall() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_the_signal_of_up_does_not_promise_a_forgotten_node() -> None:
     cluster = after(("kill", "n4"))
     cluster.world.ask("n1", ForgetCommand(("n4",)), lambda _response: None)
@@ -154,7 +152,6 @@ def test_a_node_that_has_just_been_killed_needs_no_route() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("nodes", [3, 4])
 def test_forget_warns_if_too_few_nodes_remain_for_a_quorum(nodes) -> None:
     cluster = after(("kill", "n1"), ("kill", "n2"), nodes=nodes)

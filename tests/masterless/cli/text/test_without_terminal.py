@@ -56,7 +56,6 @@ class Demo:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("faults", "outline"),
     [
@@ -94,7 +93,6 @@ def test_tour_prints_each_fault_where_it_happened(faults: dict[str, int], outlin
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_tour_gives_no_duration_for_a_stage_that_it_did_not_observe(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -127,7 +125,6 @@ def test_impossible_tour_starts_no_node(arguments: str, monkeypatch: pytest.Monk
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_stream_leaves_only_routine_lines_to_the_log() -> None:
     everything, printed, omitted = list[str](), list[str](), list[str]()
     stream = PlainStream(printed.append, omitted.append, is_starting=True)
@@ -163,7 +160,6 @@ def test_only_a_failed_start_raises_an_alarm(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_inspect_lists_the_partitions_and_each_incident_once() -> None:
     observer = LateObserver(RESTART)
     observer.play([("kill", "n2"), 2])
@@ -177,7 +173,6 @@ def test_inspect_lists_the_partitions_and_each_incident_once() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_report_draws_the_messages_in_the_history() -> None:
     observer = LateObserver(RESTART)
     report = incident_report(history_of_running_nodes(observer.failure_history(), observer.now), [])

@@ -103,7 +103,6 @@ def test_a_restart_of_all_nodes_has_an_entry(architecture, verb, gap_s) -> None:
     assert not document.open
 
 
-@pytest.mark.wording
 def test_the_entry_says_what_is_lost_and_has_no_duration() -> None:
     cluster = RestartedCluster()
     cluster.stop()
@@ -259,7 +258,6 @@ def test_a_rolling_restart_beside_a_dead_member_has_no_entry() -> None:
     assert cluster.entry() is None
 
 
-@pytest.mark.wording
 def test_the_entry_does_not_claim_that_a_node_behind_a_split_stopped() -> None:
     cluster = RestartedCluster()
     cluster.do("split", "n3")

@@ -143,7 +143,6 @@ def test_status_and_the_dashboard_end_a_recovery_together(steps) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_long_names_leave_room_for_the_effect_on_clients() -> None:
     cluster = cluster_after("split n1", config=LAN)
     view = cluster.view_from(Vantage("own side", frozenset({"n2", "n3"})))
@@ -154,7 +153,6 @@ def test_long_names_leave_room_for_the_effect_on_clients() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_a_banner_about_lost_data_has_the_effect_on_clients() -> None:
     cluster = cluster_after("split n1", "heal", architecture="failover")
     for effect in ("can read and write", "writes fail"):
@@ -194,7 +192,6 @@ def test_a_discard_that_a_full_disk_rejects_is_not_counted() -> None:
     assert not cluster.world.run_until(lambda: not has_counted(), 1_000_000)
 
 
-@pytest.mark.wording
 def test_full_disk_of_the_only_node_is_an_alarm() -> None:
     cluster = cluster_after(nodes=1, architecture="single")
     cluster.world.host("n1").disk.full = True

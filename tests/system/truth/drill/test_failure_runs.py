@@ -118,7 +118,6 @@ def test_a_node_that_restarts_without_reaching_its_cluster_has_an_entry() -> Non
     assert (run.nodes, run.failed_requests) == (("n3",), len(cluster.failures))
 
 
-@pytest.mark.wording
 def test_the_output_says_how_far_back_each_node_remembers() -> None:
     cluster = WrittenCluster()
     cluster.simulation.run(60)
@@ -131,7 +130,6 @@ def test_the_output_says_how_far_back_each_node_remembers() -> None:
     assert "but n2 remembers only 20." in text
 
 
-@pytest.mark.wording
 def test_the_report_counts_restarts_that_overlap() -> None:
     cluster = WrittenCluster(nodes=5)
     for names in (("n4", "n5"), ("n4",), ("n5",)):

@@ -13,7 +13,7 @@ from masterless.cli.text.status_report import build_status
 from tests.system.truth.drill.cluster import SERVED, DrillCluster, Vantage
 from tests.system.truth.runs.late_observer import Schedule
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 ALL = Vantage("all")
 
 

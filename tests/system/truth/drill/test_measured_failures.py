@@ -116,7 +116,6 @@ def test_full_disks_are_no_outage_while_they_save_writes(architecture) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_only_a_write_after_the_lost_quorum_refutes_that_all_writes_fail() -> None:
     cluster = DrillCluster(Schedule((), 3))
     cluster.simulation.client("n1").put("earlier", "saved")

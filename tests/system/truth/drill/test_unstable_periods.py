@@ -172,7 +172,6 @@ def test_a_group_behind_a_flapping_uplink_is_named_and_marked(is_read) -> None:
 
 
 @slow
-@pytest.mark.wording
 @pytest.mark.parametrize(("name", "is_lossy"), [("n4", True), ("n2", False)])
 def test_a_lost_probe_of_a_lossy_host_proves_no_outage_and_needs_no_route(name, is_lossy) -> None:
     cluster = WatchedCluster(Scenario("flap", 4)).run_fault(24)

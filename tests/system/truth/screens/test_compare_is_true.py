@@ -129,7 +129,6 @@ def witnesses(monkeypatch: pytest.MonkeyPatch) -> list[Witness]:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("schedule", "architecture"),
     [

@@ -97,7 +97,6 @@ class WriteJudge:
 
 @pytest.mark.slow
 @pytest.mark.long
-@pytest.mark.wording
 @pytest.mark.parametrize("seed", [3, 0, 1, 2, 4, 5])
 async def test_the_overview_stays_true_for_five_minutes_of_play(seed: int) -> None:
     user = CuriousUser(seed)

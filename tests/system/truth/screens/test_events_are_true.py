@@ -11,7 +11,7 @@ from tests.system.truth.runs.delivery import StreamedCluster
 from tui.screens.panels.event_list import merged_event_rows
 from tui.screens.registry import paint_screen
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 
 DEMO = {"partitions": 8, "profile": "interactive"}
 

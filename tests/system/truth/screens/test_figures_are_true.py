@@ -211,7 +211,6 @@ def test_dated_cards_have_the_hints_of_their_time() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_an_absent_proxy_is_no_outage() -> None:
     cluster = cluster_of(architecture="single").run("split n3", 6, "heal", 4)
     assert cluster.ledger.longest_silence_us(CLIENTS, cluster.now) < SECOND
@@ -224,7 +223,6 @@ def test_an_absent_proxy_is_no_outage() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_an_extreme_from_a_partial_history_is_omitted() -> None:
     scene = cluster_of().run("kill n2", 6).scene
     late = replace(scene, view=replace(scene.view, history=scene.view.history[-8:]))
@@ -232,7 +230,6 @@ def test_an_extreme_from_a_partial_history_is_omitted() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_a_late_observer_omits_the_maximum_of_a_short_failure_that_it_missed() -> None:
     observer = LateObserver(Schedule([("kill", "n3"), 1, ("start", "n3"), 0.3], facts_max=25))
     scene = Scene(view=observer.dashboard(2), now=observer.now)
@@ -255,7 +252,6 @@ def test_invalid_requests_are_no_outage() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_metrics_marks_an_observed_death_and_return() -> None:
     cluster = cluster_of(inspected).run("kill n4", 6)
     assert "on 3 of 4 nodes" in "".join(paint_screen("metrics", cluster.scene, 80, 24).lines())
@@ -295,7 +291,6 @@ HINT_SENTENCES = (
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_hint_counts_in_sentences_are_those_of_the_running_nodes() -> None:
     cluster, judged = cluster_of(), set()
     for commands, running in (
@@ -319,7 +314,6 @@ def test_hint_counts_in_sentences_are_those_of_the_running_nodes() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_a_narrow_ring_legend_says_what_it_counts() -> None:
     cluster = cluster_of()
     for problems, name in enumerate(("n1", "n2"), 1):

@@ -84,7 +84,6 @@ async def test_each_read_draws_the_true_answers_and_is_sent_once(seed) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_read_that_misses_the_outdated_replica_is_offered_again(monkeypatch) -> None:
     run = ReaderRun(operations_per_s=0)
     run.choose("lost hint")

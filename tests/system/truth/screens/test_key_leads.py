@@ -63,7 +63,6 @@ def test_totals_name_other_clients_only_if_those_caused_them(operations_per_s, k
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("answers_per_s", [0, 8])
 def test_note_about_the_hints_agrees_with_the_disks(answers_per_s: int, size) -> None:
@@ -91,7 +90,6 @@ def demo_with_rooms() -> SimulatedCluster:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_merge_of_rooms_is_omitted_only_in_the_demos_own_dashboard(monkeypatch) -> None:
     cluster = demo_with_rooms().run("split n1,n2", 8, "heal")
     cluster.advance(100 * MS)
@@ -108,7 +106,6 @@ def test_merge_of_rooms_is_omitted_only_in_the_demos_own_dashboard(monkeypatch) 
 
 @pytest.mark.slow
 @pytest.mark.long
-@pytest.mark.wording
 def test_no_stop_of_a_split_leads_with_rooms() -> None:
     scenario = Scenario((), seed=4106, partitions=8, operations_per_s=40, rooms=8)
     run = DashboardRun(Schedule(scenario)).run(4, "split n1,n2", 6, "heal", 4)

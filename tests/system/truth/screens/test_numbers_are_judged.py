@@ -15,7 +15,7 @@ from tests.system.truth.judges.number_checks import NumberJudge, WatchedCluster,
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 
 TABS = "overview", "ring", "members", "messages", "rooms", "key"
 SIZES = (80, 24), (120, 36), (200, 55)

@@ -16,8 +16,6 @@ from tests.system.truth.judges.owner_checks import (
 )
 from tui.screens.registry import paint_screen
 
-pytestmark = pytest.mark.wording
-
 SIZES = (80, 24), (120, 36), (170, 16), (95, 55)
 SIZES_WITH_TABLE = (160, 45), (200, 55)
 FORGET = ForgetCommand(("n4",))

@@ -133,7 +133,6 @@ def test_stale_read_blames_no_other_master_if_the_master_is_fixed() -> None:
     assert stale.missed.cause == "left-ring"
 
 
-@pytest.mark.wording
 def test_sentences_about_lost_data_are_never_cut_off() -> None:
     scene = last_scene(EXAMPLES["two-masters"])
     assert scene.view.incidents[-1].discarded == sum(e.count for e in scene.view.court.discards)

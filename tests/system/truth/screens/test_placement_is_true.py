@@ -58,14 +58,12 @@ def assert_join_and_scores_are_true(nodes: int, partitions: int, replicas: int) 
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_join_and_scores_of_the_demo_are_true() -> None:
     assert_join_and_scores_are_true(5, 8, 3)
 
 
 @pytest.mark.slow
 @pytest.mark.long
-@pytest.mark.wording
 @pytest.mark.parametrize(
     "shape",
     [(1, 8, 1), (3, 8, 3), (4, 8, 2), (6, 8, 3), (7, 8, 3), (12, 8, 3), (5, 64, 3), (6, 16, 5),
@@ -77,7 +75,6 @@ def test_join_and_scores_of_other_clusters_are_true(shape: tuple[int, int, int])
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_no_load_limit_is_stated_if_a_node_exceeds_it() -> None:
     cluster = StreamedCluster(4, profile="interactive", partitions=11).run("add", 4)
     assert max(ring_of(cluster).replica_counts().values()) > limit(ring_of(cluster))

@@ -175,14 +175,12 @@ def assert_true(rows: list[str], truths: list[tuple[str, Range]]) -> None:
     assert not [row.strip() for row in rows if re.search(r"\d", row)]
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_figures_of_a_return_are_true(seed: int) -> None:
     cluster = Failure(seed, "kill").run(4, "start n3", 3)
     assert_true(painted_rows(cluster), [*cluster.common_truths(), *cluster.truths_of_return()])
 
 
-@pytest.mark.wording
 def test_figures_of_a_removal_are_true() -> None:
     cluster = Failure(1, "pause").run(14)
     assert_true(painted_rows(cluster), [*cluster.common_truths(), *cluster.truths_of_removal()])
@@ -221,7 +219,6 @@ def first_comparison_and_match(tap: Wiretap, one: str, other: str, since: int) -
     return min(each.at for each in replies), min(each.at for each in matches)
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("seed", range(1, 4))
 def test_durations_of_a_split_are_true(seed: int) -> None:
     cluster = WatchedCluster(5, seed=seed, partitions=8, answers_per_s=5, profile="interactive")
@@ -242,7 +239,6 @@ def test_durations_of_a_split_are_true(seed: int) -> None:
     assert_figures(painted_rows(cluster), truths)
 
 
-@pytest.mark.wording
 def test_share_of_served_requests_is_true_after_an_outage() -> None:
     cluster = CountedCluster(lambda facts, _: facts, 3, architecture="single", answers_per_s=10)
     ledger = cluster.run("kill n1", 8, "start n1", 8).ledger
@@ -253,7 +249,6 @@ def test_share_of_served_requests_is_true_after_an_outage() -> None:
     assert_figures(painted_rows(cluster), [(r"([\d.]+)% served", (share - 0.1, share + 0.1))])
 
 
-@pytest.mark.wording
 def test_stall_is_as_long_as_the_pause() -> None:
     cluster = Failure(1, "pause").run(2, "resume n3", 1)
     least, most = period(cluster.began, cluster.first("n3", "running", bool, cluster.began))
@@ -281,7 +276,6 @@ def test_incident_of_a_replaced_node_is_resolved_when_the_node_has_departed() ->
     assert not unresolved_incidents(departed, view.at)
 
 
-@pytest.mark.wording
 def test_forecast_of_a_removal_comes_true() -> None:
     cluster = Failure(1, "kill").run(3)
     text, shown_at = " ".join(painted_rows(cluster)), cluster.now
@@ -291,7 +285,6 @@ def test_forecast_of_a_removal_comes_true() -> None:
     assert int(replicas) == cluster.replicas
 
 
-@pytest.mark.wording
 def test_lanes_count_the_writes_that_each_node_acknowledged() -> None:
     cluster = CountedCluster(lambda facts, _: facts, 3, answers_per_s=20, background_writes=False)
     lines = paint_screen("recovery", replace(cluster.run(4).scene, scroll=1), 80, 24).lines()

@@ -158,7 +158,6 @@ def test_killed_master_of_one_side_needs_a_failover() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_steady_light_load_is_never_called_unusual() -> None:
     for scene in Run(Setup(1, 5, "calm", 25 * SECOND, 0, answers_per_s=5)).scenes():
         # Skip the frames after the check for lost writes, because its reads increase the load.

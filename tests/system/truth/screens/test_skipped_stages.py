@@ -64,7 +64,6 @@ def _without_hints(fact: Fact) -> Fact:
     return fact
 
 
-@pytest.mark.wording
 def test_strip_names_its_node_while_another_node_might_need_the_stage() -> None:
     run = ScenarioRun(Scenario(("pause n2", "kill n3", 2, "start n3", 1), partitions=8))
     *_, scene = run.scenes()

@@ -22,7 +22,7 @@ from tui.screens.recovery.details import describe_stage_status
 from tui.screens.recovery.figures import incident_time_axis
 from tui.screens.registry import paint_screen
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 
 DEMO = {"partitions": 8, "profile": "interactive"}
 WRITE = "write some keys"

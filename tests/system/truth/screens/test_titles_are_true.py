@@ -10,7 +10,6 @@ from tui.screens.registry import paint_screen
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("steps", "subject"), [(("isolate n3", 5), "n3"), (("isolate n3", 7, "pause n2", 5), "n2")]
 )

@@ -206,7 +206,6 @@ def drawn_durations(scene: Scene) -> dict[int, str]:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("late_s", [1, 0, 10])
 def test_stage_has_one_duration_throughout_the_walk(late_s: int) -> None:
     run = Run(load=2).run("kill n2")

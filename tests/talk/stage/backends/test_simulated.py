@@ -120,7 +120,6 @@ async def test_pair_runs_in_the_background_and_reports_progress() -> None:
         ("kill master", "no node is currently the master"),
     ],
 )
-@pytest.mark.wording
 async def test_invalid_action_is_rejected(words: str, why: str) -> None:
     backend = await stands(ClusterSpec(nodes=2, answers_per_s=0))
     with pytest.raises(TalkBackendError, match=why):
@@ -191,7 +190,6 @@ async def test_room_state_after_a_crash_is_counted(keep: str, left: int) -> None
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_label_and_results_have_this_wording() -> None:
     with pytest.raises(TalkBackendError, match="has no cluster"):
         await SimulatedBackend(1).perform(act("kill n1"), quiet)

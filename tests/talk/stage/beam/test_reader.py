@@ -125,7 +125,6 @@ def test_paused_node_is_alive_until_no_peer_lists_it() -> None:
     assert output.view.nodes[N1].beliefs[N3].state is MemberState.DEAD
 
 
-@pytest.mark.wording
 def test_beam_claim_has_no_value_before_its_cues_finish() -> None:
     deck = read_deck(f"A slide\n===\n{HEAL}", "deck.md", measures=MEASURES)
     claims, output = ClaimEvaluator(deck.slides[0], ClusterView(), 1), up()

@@ -58,7 +58,6 @@ def test_content_that_fits_has_no_warning(text: str) -> None:
         ),
     ],
 )
-@pytest.mark.wording
 def test_overflow_is_reported_with_its_line_and_screen_size(
     text: str, line: int, what: str
 ) -> None:

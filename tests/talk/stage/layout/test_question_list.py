@@ -24,7 +24,6 @@ def test_list_shows_all_questions_and_marks_the_selection(width: int, height: in
     assert [line.split("▸")[1].split()[0] for line in lines if "▸" in line] == ["7"]
 
 
-@pytest.mark.wording
 def test_questions_that_do_not_fit_are_counted() -> None:
     text = " ".join(paint_question_list(TWELVE, 0, 50, 5).lines())
     assert "Question number 4?" in text

@@ -16,7 +16,7 @@ from tui.dashboard.demo import pages
 from tui.dashboard.demo.model import Step
 from tui.dashboard.demo.narration import narrate
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 
 SIZES = (80, 24), (120, 36)
 

@@ -12,7 +12,7 @@ from cluster.protocol.messages import GetRequest
 from tests.tui.dashboard.obedient_reader import ReaderRun, named_key, speed_up
 from tui.dashboard.actions import SHOWING_PAST
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(autouse=True)

@@ -19,8 +19,6 @@ from tests.tui.dashboard.simulated_user import simulated_user
 from tests.tui.screens.overview.reading_time import Reader
 from tui.actions.lost_hint import is_safe_to_lose_hint
 
-pytestmark = pytest.mark.wording
-
 SIZES = (80, 24), (120, 36)
 PICTURES = {
     "hint",

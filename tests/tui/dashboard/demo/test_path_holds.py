@@ -17,7 +17,7 @@ from tui.app import DEFAULT_APPEARANCE, attach_simulation, sim_dashboard_options
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.simulated_source import SimSource
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(autouse=True)

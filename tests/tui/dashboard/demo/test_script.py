@@ -33,7 +33,6 @@ def plain_strip(run: ReaderRun) -> list[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_script_matches_its_transcript(monkeypatch) -> None:
     speed_up(monkeypatch)
     run = ReaderRun((120, 36), operations_per_s=0)

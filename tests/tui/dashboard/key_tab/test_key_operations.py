@@ -238,7 +238,6 @@ def test_stored_values_are_shown_without_control_characters() -> None:
     assert format_stored_value("é\n\x1b".encode() + b"\xff") == r"é\n\x1b\xff"
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("outcome", "notice", "label"),
     [

@@ -44,7 +44,6 @@ def timeline(*marks: RecordedMark, **fields: Any) -> TimelineStatus:
     )
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_chrome_matches_golden_file(size: tuple[int, int]) -> None:
     frames = (chrome(size, at=QUIET), chrome(size), chrome(size, "rooms", frozen=True))
@@ -108,7 +107,6 @@ def test_the_state_follows_from_the_findings(scenario: str, state: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("scenario", SCENARIOS)
-@pytest.mark.wording
 def test_the_verdict_fits_and_has_few_figures(scenario: str) -> None:
     for width in (61, 101):
         text = brief_verdict(*SCENARIOS[scenario](), width).text
@@ -116,7 +114,6 @@ def test_the_verdict_fits_and_has_few_figures(scenario: str) -> None:
         assert len(FIGURE.findall(text)) <= 3, text
 
 
-@pytest.mark.wording
 def test_the_main_fact_is_bold() -> None:
     frame = chrome((120, 36))
     cells = zip(frame.chars[1], map(style_by_id, frame.inks[1]), strict=True)
@@ -140,7 +137,6 @@ def test_marks_are_labelled_and_a_notice_leaves_the_timeline_alone() -> None:
     assert "q quit" in noticed[-1]
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_slow_replay_is_labelled(size: tuple[int, int]) -> None:
     def text(pace: str) -> str:
@@ -168,7 +164,6 @@ def test_a_very_long_notice_leaves_help_and_quit(size: tuple[int, int], notice: 
     assert chrome(size, notice=notice).lines()[-1].endswith("? help  q quit")
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("scenario", "fields", "label"),
     [
@@ -190,7 +185,6 @@ def test_labels_never_displace_the_fifth_tab_at_80_columns(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_the_verdict_of_a_sampled_cluster_counts_sampled_peers() -> None:
     view = view_at(SUSPECTED)
     sampled = replace(view, sample=WatchSampled(100, tuple(view.nodes), 1, 100))

@@ -66,7 +66,6 @@ def seen(moves: tuple[PlaybackCommand, ...]) -> Scene:
 @pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.parametrize("name", PRESSED)
-@pytest.mark.wording
 def test_timeline_matches_golden_file(name: str, width: int, height: int) -> None:
     assert_golden_chrome(
         f"time-{name}-{width}x{height}", paint_home(seen(PRESSED[name]), width, height)
@@ -128,7 +127,6 @@ def crowd() -> Scene:
 @pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.parametrize("name", WORLDS)
-@pytest.mark.wording
 def test_simulation_timeline_matches_golden_file(name: str, width: int, height: int) -> None:
     frame = paint_home(simulated(WORLDS[name]), width, height)
     assert_golden_chrome(f"sim-{name}-{width}x{height}", frame)
@@ -136,7 +134,6 @@ def test_simulation_timeline_matches_golden_file(name: str, width: int, height: 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), SIZES)
-@pytest.mark.wording
 def test_large_simulation_is_labelled_as_a_sample(width: int, height: int) -> None:
     for name, paint in (("overview", paint_home), ("ring", paint_ring), ("members", paint_matrix)):
         frame = paint(crowd(), width, height)
@@ -147,7 +144,6 @@ def test_large_simulation_is_labelled_as_a_sample(width: int, height: int) -> No
 
 @pytest.mark.slow
 @pytest.mark.parametrize("width", [80, 120])
-@pytest.mark.wording
 def test_simulation_is_never_labelled_live_and_can_pause_unless_rewinding(width: int) -> None:
     for world in WORLDS.values():
         scene = simulated(world)
@@ -161,7 +157,6 @@ def test_simulation_is_never_labelled_live_and_can_pause_unless_rewinding(width:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", WORLDS)
-@pytest.mark.wording
 def test_the_indicator_never_covers_the_open_tab(name: str) -> None:
     scene = simulated(WORLDS[name])
     for width in range(30, 50):

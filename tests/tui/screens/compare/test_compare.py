@@ -120,14 +120,12 @@ SIZES = [(120, 36), (80, 24)]
     ("name", "compare"), [("none", CompareState()), ("half", HALF), ("whole", WHOLE)]
 )
 @pytest.mark.parametrize("size", SIZES, ids=["120x36", "80x24"])
-@pytest.mark.wording
 def test_comparison_matches_golden_file(
     name: str, compare: CompareState, size: tuple[int, int]
 ) -> None:
     assert_golden_body(f"compare-{name}-{size[0]}x{size[1]}", paint(scene_of(compare), *size))
 
 
-@pytest.mark.wording
 def test_ascii_comparison_matches_golden_file() -> None:
     scene = replace(scene_of(WHOLE), glyphs="ascii", colour=False)
     frame = paint(scene, 80, 24)
@@ -199,14 +197,12 @@ def test_only_a_design_without_any_problem_has_a_green_conclusion() -> None:
     assert roles == ["good", "warn", "warn", "bad", "bad", "bad"]
 
 
-@pytest.mark.wording
 def test_latency_is_no_outage_and_a_handover_is_no_violation() -> None:
     good = row("masterless")
     cells = result_cells(replace(good, measures=replace(good.measures, dual_master_us=974)))
     assert (cells[0], cells[3]) == (("none", ""), ("<1 ms", ""))
 
 
-@pytest.mark.wording
 def test_the_conclusion_names_an_outage() -> None:
     only_reads = replace(row("single"), asked=(NodeRequestCounts(NodeId("n2"), 20, 8, 0),))
     texts, _ = conclusion_of(only_reads, "pause-master")

@@ -36,7 +36,6 @@ def shown(scene: Scene, size: tuple[int, int] = LARGE) -> str:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [LARGE, SMALL, LOW])
 def test_each_step_adds_one_design(size: tuple[int, int]) -> None:
     for count in (1, 2, 3):
@@ -46,7 +45,6 @@ def test_each_step_adds_one_design(size: tuple[int, int]) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [LARGE, SMALL, LOW])
 def test_choice_replaces_the_definitions(size: tuple[int, int]) -> None:
     before = shown(scene_with(ALL_DESIGNS), size)
@@ -59,7 +57,6 @@ def test_choice_replaces_the_definitions(size: tuple[int, int]) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_design_without_a_result_says_why() -> None:
     failed = shown(scene_without_result("the worker crashed"))
     assert shown(scene_without_result()).count("Simulating") == 3
@@ -67,7 +64,6 @@ def test_design_without_a_result_says_why() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_narrow_window_keeps_the_whole_result_of_the_latest_design() -> None:
     assert re.search(r"(?s)masterless .*jam KEPT", shown(scene_with(ALL_DESIGNS), (60, 20)))
 

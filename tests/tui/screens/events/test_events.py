@@ -24,7 +24,6 @@ from tui.screens.panels.event_list import merged_event_rows, paint_event_rows
 
 @pytest.mark.parametrize(("width", "height"), [(120, 36), (80, 24)])
 @pytest.mark.parametrize(("moment", "at"), [("quiet", QUIET), ("dead", DEAD), ("back", BACK)])
-@pytest.mark.wording
 def test_events_screen_matches_golden_file(moment: str, at: int, width: int, height: int) -> None:
     assert_golden_body(f"events-{moment}-{width}x{height}", paint(scene_at(at), width, height))
 
@@ -35,7 +34,6 @@ def test_extreme_sizes_do_not_raise(size: tuple[int, int]) -> None:
     paint(Scene(ClusterView(), START), *size)
 
 
-@pytest.mark.wording
 def test_events_involving_the_selected_node_are_marked() -> None:
     lines = paint(scene_at(DEAD, selected=NodeId("n5")), 120, 36).lines()
     marked = [line for line in lines if line.startswith("│▸")]
@@ -43,7 +41,6 @@ def test_events_involving_the_selected_node_are_marked() -> None:
     assert not any("n4 was killed" in line for line in marked)
 
 
-@pytest.mark.wording
 def test_the_tab_lists_single_reports_only_for_a_filter() -> None:
     merged, single = (text(scene_at(DEAD, filter=word), 120) for word in ("", "n4"))
     assert (merged.count("n4 dead") + merged.count("n4 as dead"), merged.count("a hint")) == (1, 0)
@@ -51,7 +48,6 @@ def test_the_tab_lists_single_reports_only_for_a_filter() -> None:
     assert "n5 stored a hint for n4" in single
 
 
-@pytest.mark.wording
 def test_failures_that_recur_during_a_fault_share_one_row() -> None:
     lines = tuple(
         EventLine(QUIET - age * SECOND, NodeId("n1"), "had no quorum", "warn", kind="read.failed")
@@ -68,7 +64,6 @@ def panel(scene: Scene, rows: int) -> list[str]:
     return [line.strip("│ ") for line in frame.lines()[1:-1]]
 
 
-@pytest.mark.wording
 def test_the_panel_keeps_the_most_informative_rows_with_offsets_from_the_fault() -> None:
     killed, suspected, dead = panel(scene_at(DEAD, can_inject_faults=True), 3)
     assert killed == "+0.00 s  ✕ n4 was killed"
@@ -82,7 +77,6 @@ def test_the_panel_shows_clock_times_outside_an_incident() -> None:
     assert all(re.match(r"\d\d:\d\d:\d\d  ", line) for line in panel(scene_at(QUIET), 1))
 
 
-@pytest.mark.wording
 def test_routine_maintenance_reaches_the_panel_only_through_a_filter() -> None:
     quiet = scene_at(QUIET)
     routine = EventLine(QUIET, NodeId("n1"), "compared trees", "plain", upkeep=True)
@@ -104,7 +98,6 @@ def busy(lines: int) -> Scene:
 
 
 @pytest.mark.parametrize("width", [80, 120])
-@pytest.mark.wording
 def test_full_log_says_that_it_is_incomplete(width: int) -> None:
     full = busy(EVENTS_MAX)
     assert "recent ones only" in text(full, width)
@@ -199,7 +192,6 @@ def test_rows_stand_under_the_stages_of_their_own_incident() -> None:
     assert not any(kind == "met" and stage != "back" for (kind, _), (_, stage) in stages.items())
 
 
-@pytest.mark.wording
 def test_scrolled_rows_keep_their_heading() -> None:
     lines = paint(scene_at(BACK), 120, 12).lines()
     assert re.match(r"│  [✓▸] [A-Z].*───", lines[3])
@@ -216,7 +208,6 @@ def test_scrolled_rows_keep_their_heading() -> None:
         ("majority", ("pause n1", 5, "resume n1", 2)),
     ],
 )
-@pytest.mark.wording
 def test_every_row_fits_the_panel_of_the_overview(architecture: str, steps: tuple) -> None:
     scene = (
         SimulatedCluster(architecture=architecture, answers_per_s=4, partitions=16)
@@ -231,7 +222,6 @@ def test_every_row_fits_the_panel_of_the_overview(architecture: str, steps: tupl
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_the_sides_of_a_split_suspect_each_other() -> None:
     scene = SimulatedCluster(answers_per_s=40).run(3, "split n2", 6).scene
     text = "\n".join(paint(scene, 120, 50).lines())

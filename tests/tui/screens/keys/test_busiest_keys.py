@@ -85,7 +85,6 @@ def test_only_keys_that_the_clients_favour_are_listed(architecture, cold_keys, h
     assert shares == pytest.approx(busy, abs=0.1)
 
 
-@pytest.mark.wording
 def test_rare_keys_appear_only_as_suggestions_without_a_share():
     scene = SimulatedCluster(3, answers_per_s=10).run(2).scene
     assert "answer" not in "".join(paint(scene, 80, 24).lines())
@@ -106,7 +105,6 @@ def test_forwarded_write_is_counted_once():
     assert shares == pytest.approx([0.2] * 5, abs=0.03)
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [(120, 36), (80, 24)])
 def test_long_key_is_a_prefix_with_the_replicas_of_the_whole_key(size):
     cluster, _ = uneven_traffic()

@@ -47,7 +47,6 @@ def text(frame: Frame) -> str:
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.parametrize("moment", MOMENTS)
-@pytest.mark.wording
 def test_matrix_matches_golden_file(moment: str, width: int, height: int) -> None:
     assert_golden_body(
         f"matrix-{moment}-{width}x{height}", paint(scene_at(MOMENTS[moment]), width, height)
@@ -172,13 +171,11 @@ def test_every_symbol_has_an_ascii_form() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_nodes_share_cells_only_if_tiles_do_not_fit() -> None:
     assert "1 node per column, 5 views per row" in text(paint(crowd(30), 80, 24))
     assert "per column" not in text(paint(crowd(13), 80, 24))
 
 
-@pytest.mark.wording
 def test_a_disagreement_in_a_split_is_named_after_the_split() -> None:
     scene = scene_at(KILLED + 5 * SECOND, split_story)
     accused = tuple(scene.view.nodes)[:4]
@@ -204,7 +201,6 @@ def test_the_table_does_not_repeat_the_matrix() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_nodes_that_decide_by_themselves_are_not_drawn_as_a_tree() -> None:
     scene = SimulatedCluster().run("kill n4", 3).scene
     change = latest_membership_change(scene)

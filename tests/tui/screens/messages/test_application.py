@@ -52,7 +52,6 @@ def press(app: ObservedApplication, selection: Selection, *actions: Action) -> S
     return selection
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("screen", ["overview", "messages"])
 @pytest.mark.parametrize(("width", "height"), [(120, 36), (80, 24)])
 def test_lost_writes(
@@ -72,7 +71,6 @@ def test_a_small_panel_keeps_the_duplicate_and_the_end(lost: ObservedApplication
     ]
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("held", "outcome", "label"),
     [
@@ -97,7 +95,6 @@ def test_a_call_shows_its_outcome(held: bool, outcome: MessageOutcome | None, la
     assert ("no reply" in text_of(app)) == (outcome == "unanswered")
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("screen", ["overview", "messages"])
 @pytest.mark.parametrize(
     ("mode", "notice"),
@@ -116,7 +113,6 @@ def test_the_screen_says_what_it_cannot_show(
     assert notice in text_of(app, screen)
 
 
-@pytest.mark.wording
 def test_a_call_whose_reply_is_lost_has_no_reply() -> None:
     app, caller = ObservedApplication(), replace(CLIENT, node=N1)
     call = app.send("call", caller, CART, ":add")
@@ -127,7 +123,6 @@ def test_a_call_whose_reply_is_lost_has_no_reply() -> None:
     assert ":ok (lost)" in text_of(app)
 
 
-@pytest.mark.wording
 def test_the_screen_says_that_decoding_is_behind() -> None:
     app = ObservedApplication()
     app.send("cast", CLIENT, CART, ":add", at=app.at - 9_000_000)
@@ -181,7 +176,6 @@ def test_long_and_wide_text_stays_inside_every_size(size: tuple[int, int]) -> No
         assert max(map(text_width, frame.lines())) <= size[0]
 
 
-@pytest.mark.wording
 def test_a_call_that_ends_with_down_has_no_reply_and_one_down() -> None:
     app = ObservedApplication()
     call = app.send("call", CLIENT, CART, ":add")

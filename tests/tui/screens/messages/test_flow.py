@@ -63,7 +63,6 @@ MOMENTS: dict[str, Callable[[], Scene]] = {
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.parametrize("moment", MOMENTS)
-@pytest.mark.wording
 def test_diagram_matches_golden_file(moment: str, width: int, height: int) -> None:
     assert_golden_body(f"flow-{moment}-{width}x{height}", paint(MOMENTS[moment](), width, height))
 
@@ -89,7 +88,6 @@ def test_frame_has_the_requested_size_at_any_time(
     assert_known_roles(frame)
 
 
-@pytest.mark.wording
 def test_participants_have_lanes_and_other_nodes_are_collapsed() -> None:
     scene = put(0)
     held = scene.story_selection.story
@@ -103,7 +101,6 @@ def test_participants_have_lanes_and_other_nodes_are_collapsed() -> None:
     )
 
 
-@pytest.mark.wording
 def test_lost_message_is_crossed_out_and_labelled_inferred() -> None:
     shown = text(paint(missed(), 120, 36))
     assert "✕" in shown
@@ -124,7 +121,6 @@ def test_selected_step_dims_unrelated_steps() -> None:
     assert faint(held.root) == faint(None)
 
 
-@pytest.mark.wording
 def test_selected_step_shows_its_cause_and_effect() -> None:
     shown = text(paint(missed(), 120, 36))
     assert "selected" in shown
@@ -132,7 +128,6 @@ def test_selected_step_shows_its_cause_and_effect() -> None:
     assert "effect" in shown
 
 
-@pytest.mark.wording
 def test_belief_from_an_untraced_message_names_its_source() -> None:
     scene = death()
     story = displayed_trace(scene.view, scene.now, scene.story_selection)
@@ -243,7 +238,6 @@ def is_told(step: TraceStep) -> bool:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_replica_without_traced_messages_is_still_drawn() -> None:
     facts, now = told()
     seen = view()[0]

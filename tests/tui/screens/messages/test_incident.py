@@ -59,7 +59,6 @@ def test_a_failure_is_listed_under_one_heading_and_each_stage_once() -> None:
     ]
 
 
-@pytest.mark.wording
 def test_probes_have_the_labels_of_the_overview() -> None:
     text = "\n".join(paint(scene_after("kill n4", 4), 120, 36).lines())
     assert "ping n4 for me" in text

@@ -25,7 +25,6 @@ from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 
-pytestmark = pytest.mark.wording
 N2 = NodeId("n2")
 
 

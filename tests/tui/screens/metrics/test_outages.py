@@ -50,7 +50,6 @@ def test_the_areas_add_up_to_the_totals_of_the_clients(outage: Scene) -> None:
     assert failed > 50
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_an_outage_is_labelled_between_its_markers(outage: Scene, size: tuple[int, int]) -> None:
     lines = paint(outage, *size).lines()
@@ -91,7 +90,6 @@ def test_the_site_draws_the_same_charts(outage: Scene, monkeypatch: pytest.Monke
     assert len(same) > 0.85 * len(drawn.keys() | expected.keys())
 
 
-@pytest.mark.wording
 @given(
     st.lists(st.tuples(st.integers(0, 50_000), st.booleans()), max_size=12), st.sampled_from(SIZES)
 )

@@ -73,13 +73,11 @@ MOMENTS = {"quiet": QUIET, "dead": DEAD, "recovered": RECOVERED}
 @pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), [(120, 36), (80, 24)])
 @pytest.mark.parametrize("moment", MOMENTS)
-@pytest.mark.wording
 def test_plots_screen_matches_golden_file(moment: str, width: int, height: int) -> None:
     frame = paint(scene_at(MOMENTS[moment]), width, height)
     assert_golden_body(f"plots-{moment}-{width}x{height}", frame)
 
 
-@pytest.mark.wording
 def test_enlarged_plot_matches_golden_file() -> None:
     scene = replace(scene_at(RECOVERED), plot="latency")
     assert_golden_body("plots-latency-120x36", paint(scene, 120, 36))
@@ -94,7 +92,6 @@ def test_precomputed_charts_are_served_from_the_cache() -> None:
     assert render_curves.cache_info().misses == misses > 0
 
 
-@pytest.mark.wording
 def test_ascii_plots_match_golden_file() -> None:
     frame = paint(replace(scene_at(DEAD), glyphs="ascii"), 80, 24)
     body = frame.lines()[2:-2]
@@ -127,7 +124,6 @@ def test_frame_has_the_requested_size_at_any_time(
     assert_known_roles(frame)
 
 
-@pytest.mark.wording
 def test_missing_data_shows_a_message_instead_of_zero() -> None:
     text = "\n".join(paint(Scene(ClusterView(), START), 120, 36).lines())
     for sentence in ("No client requests", "No node has reported its messages yet."):
@@ -170,7 +166,6 @@ def test_bucket_error_is_at_most_one_sixteenth(us: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_missing_histograms_are_not_reported_as_no_requests() -> None:
     view = view_at(QUIET)
     older = {
@@ -301,7 +296,6 @@ def test_a_healthy_cluster_has_no_red_or_amber_series(plot: PlotName | None) -> 
 
 
 @pytest.mark.parametrize("size", [(120, 36), (80, 24)])
-@pytest.mark.wording
 def test_failures_are_said_to_count_after_retries(size: tuple[int, int]) -> None:
     assert "after retries" in "\n".join(paint(scene_at(DEAD), *size).lines())
 

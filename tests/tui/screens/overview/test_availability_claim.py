@@ -19,7 +19,6 @@ COUNTED = WorkloadCounted(100, 0, 2, 0, 10, 250_000, 10, 10, answered=0.98)
 
 
 @pytest.mark.parametrize(("outage_ms", "mark"), [(120, "yes"), (500, "yes"), (1_400, "open")])
-@pytest.mark.wording
 def test_outage_longer_than_its_bound_is_flagged(outage_ms: int, mark: str) -> None:
     view = replace(view_at(QUIET), load=replace(COUNTED, outage_us=outage_ms * MS))
     found = [
@@ -30,7 +29,6 @@ def test_outage_longer_than_its_bound_is_flagged(outage_ms: int, mark: str) -> N
 
 
 @pytest.mark.parametrize(("outage_ms", "mark"), [(1_400, "pending"), (1_401, "open")])
-@pytest.mark.wording
 def test_startup_outage_is_not_blamed_on_a_later_failure(outage_ms: int, mark: str) -> None:
     load = replace(COUNTED, outage_us=outage_ms * MS)
     view = replace(view_at(QUIET), load=load, calm_outage_us=1_400 * MS)

@@ -53,7 +53,6 @@ def messages(frame: Frame) -> str:
     return text(frame).partition("4 Messages ─")[2].partition("5 Recovery")[0]
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES[:2])
 @pytest.mark.parametrize(
     ("name", "steps"), [("kill", ("kill n4", 4)), ("split", ("split n4,n5", 7))]
@@ -262,7 +261,6 @@ def test_column_of_the_remaining_nodes_counts_only_its_own_side(width) -> None:
     assert sorted(sides.values(), key=len) == expected
 
 
-@pytest.mark.wording
 def test_packet_loss_does_not_explain_a_killed_node() -> None:
     def caption_after(*steps: str | int) -> str:
         scene = after(*steps, nodes=3)
@@ -287,14 +285,12 @@ def test_a_write_into_a_network_split_is_never_drawn_as_arrived() -> None:
     assert endings == {"in flight", "lost"}
 
 
-@pytest.mark.wording
 def test_forwarded_write_with_a_hint_keeps_its_quorum_in_a_small_terminal() -> None:
     cluster = SimulatedCluster(rotate_writes=True, profile="interactive", partitions=8)
     text = "\n".join(paint(cluster.run("kill n4", 18).scene, 80, 24).lines())
     assert re.search("fwd.*hint.*quorum.*saved", text, re.DOTALL), text
 
 
-@pytest.mark.wording
 def test_stopped_cluster_offers_no_write_and_expects_no_detection() -> None:
     cluster = SimulatedCluster(3).run("kill n1", "kill n2", "kill n3", 3)
     for name in cluster.view.nodes:

@@ -141,7 +141,6 @@ def test_no_label_covers_an_arrow_in_a_split(size) -> None:
         assert all(re.search("[─╌]", line) for line in arrows), messages
 
 
-@pytest.mark.wording
 def test_views_have_no_unexplained_term_or_count() -> None:
     for step in overview_steps():
         views = below(step.frame(), "2 Ring")
@@ -151,7 +150,6 @@ def test_views_have_no_unexplained_term_or_count() -> None:
     assert "Anti-entropy" not in result.partition("5 Recovery")[0]
 
 
-@pytest.mark.wording
 def test_storing_and_delivering_a_hint_each_have_one_name() -> None:
     *_, stored, delivered = steps_of_experiment("hint")
     assert "▸ Keep hints" in stored.text()
@@ -179,7 +177,6 @@ def test_return_of_a_removed_node_draws_its_copies_and_not_a_late_hint() -> None
     assert "hints delivered" not in [each.kind for each in picture.caption.meanings]
 
 
-@pytest.mark.wording
 def test_verdict_credits_a_return_only_with_the_hints_that_it_brought() -> None:
     step = steps_of_experiment("rebuild")[-1]
     incident = recent_incident(step.scene)
@@ -224,7 +221,6 @@ def test_comparison_adds_one_design_in_each_step(size) -> None:
         assert [each for each in rows if each in designs] == list(designs[:count])
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [LARGE, SMALL])
 def test_lost_hint_has_the_failure_the_hint_the_wipe_and_the_return_in_order(size) -> None:
     messages = below(steps_of_experiment("lost hint")[1].frame(size), "4 Messages")
@@ -253,14 +249,12 @@ def test_replacing_the_siblings_changes_no_earlier_vector() -> None:
     assert all(set(re.findall(r"n\d", vector)) == writers for vector in before)
 
 
-@pytest.mark.wording
 def test_handoff_of_a_lost_hint_is_no_success() -> None:
     for step in steps_of_experiment("lost hint")[1:]:
         assert "hint lost" in below(step.frame(), "5 Recovery")
         assert all("✓ Hinted handoff" not in step.text(size) for size in SIZES)
 
 
-@pytest.mark.wording
 def test_write_with_a_hint_has_one_label_and_every_copy() -> None:
     # Only the write on the small side can't reach a quorum without its hint.
     for step, sloppy in (steps_of_experiment("hint")[1], 0), (steps_of_experiment("fork")[3], 1):
@@ -271,7 +265,6 @@ def test_write_with_a_hint_has_one_label_and_every_copy() -> None:
     assert messages.count("stored") == len(holders) == 5
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [LARGE, SMALL])
 def test_split_shows_every_node_that_has_a_hint(size) -> None:
     step = steps_of_experiment("fork")[3]
@@ -288,7 +281,6 @@ def test_every_sentence_fits_the_smallest_window() -> None:
         assert max(map(len, (caption.rules[0], caption.events[0]))) <= 116, caption
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("options", "until", "words"),
     [

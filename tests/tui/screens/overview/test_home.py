@@ -19,7 +19,6 @@ def scene_of(moment):
     return scene_at({"quiet": QUIET, "dead": DEAD, "back": BACK}[moment], selected=None)
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.parametrize("moment", ["quiet", "dead", "split"])
 def test_overview_matches_golden_file(moment, width, height):

@@ -58,7 +58,6 @@ def test_only_the_launcher_knows_that_no_node_is_running() -> None:
     assert assess_health(replace(cluster.view, nodes=inspected), cluster.now).state == "NO DATA"
 
 
-@pytest.mark.wording
 def test_title_of_two_failures_counts_the_partitions_of_both():
     cluster = SimulatedCluster(architecture="primary", partitions=16)
     ring = cluster.view.nodes["n1"].ring

@@ -50,7 +50,6 @@ def test_arrows_have_a_blank_row_between_them_only_if_all_of_them_fit() -> None:
     assert list(drawn_stop(scene, 2 * len(arrows) - 2).rows) == [BLANK, *arrows]
 
 
-@pytest.mark.wording
 def test_every_acknowledgement_without_an_arrow_is_called_the_coordinators_own() -> None:
     cluster, numbers = demo(), set()
     for _ in range(10):

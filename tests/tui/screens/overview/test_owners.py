@@ -18,7 +18,7 @@ from tui.scene import Scene
 from tui.screens.panels.cluster_picture.summary import summarise_cluster
 from tui.screens.registry import paint_screen
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 
 PODS = tuple(f"masterless-{number}" for number in range(3))
 ZONED = tuple(f"db-eu-west-1{zone}-0{number}" for zone in "abc" for number in (1, 2))

@@ -128,7 +128,6 @@ def test_hint_is_drawn_as_a_hint_although_an_old_node_does_not_report_it() -> No
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_step_never_appears_without_its_warning_and_the_sheet_has_both() -> None:
     observer = LateObserver(Schedule([("pause", "n1"), 5], nodes=3, architecture="failover"))
     scene = Scene(observer.dashboard(), observer.now)
@@ -142,7 +141,6 @@ def test_step_never_appears_without_its_warning_and_the_sheet_has_both() -> None
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_diagnosis_continues_a_notice_with_its_detail() -> None:
     scene = InspectedCluster(partitions=8).run("kill n4", 25).scene
     frame = paint(scene, 120, 36)
@@ -163,7 +161,6 @@ async def test_key_opens_scrolls_and_closes_the_diagnosis() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_writes_keep_their_first_row_and_a_forward_is_explained() -> None:
     cluster = SimulatedCluster(rotate_writes=True)
     direct, forwarded = cluster.scene, cluster.run(6).scene
@@ -178,7 +175,6 @@ def test_writes_keep_their_first_row_and_a_forward_is_explained() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_fault_after_the_users_write_has_a_write_and_an_offer() -> None:
     def write() -> None:
         cluster.send(ManualRequest(1, "put", NodeId("n1"), b"cart", b"beer"))

@@ -26,7 +26,6 @@ def test_no_word_is_cut_during_a_split_and_its_heal(seed) -> None:
             assert [line for line in lines[2:] if re.search(r"\w…", line)] == []
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [(80, 24), (120, 36)])
 def test_a_skipped_stage_is_not_described_as_a_fact(size) -> None:
     scene = scene_at(RECOVERED)

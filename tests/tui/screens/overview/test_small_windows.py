@@ -8,7 +8,6 @@ from tests.tui.story import DEAD, QUIET, scene_at
 from tui.screens.overview.screen import paint
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("at", [QUIET, DEAD], ids=["quiet", "dead"])
 @pytest.mark.parametrize("size", [(160, 14), (80, 20), (70, 24), (40, 14), (55, 43), (80, 24)])
 def test_each_view_is_either_drawn_or_named_as_left_out(at, size):

@@ -19,7 +19,7 @@ from tui.scene import Scene
 from tui.screens.recovery.panel import paint_guided_stages, paint_recovery_panel
 from tui.screens.registry import paint_screen
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 
 USUAL = StepPicture()
 RETURN = "kill n1", 2, "start n1", 3

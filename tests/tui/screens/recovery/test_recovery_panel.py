@@ -47,7 +47,6 @@ def chips(scene: Scene, width: int = 120) -> list[str]:
     return [chip.strip() for chip in re.split("[│›…]", panel(scene, width)[1]) if chip.strip()]
 
 
-@pytest.mark.wording
 def test_finished_running_and_later_stages_differ_without_colour() -> None:
     assert chips(scene_at(DEAD))[:5] == [
         "✓ Silent",
@@ -60,7 +59,6 @@ def test_finished_running_and_later_stages_differ_without_colour() -> None:
 
 
 @pytest.mark.parametrize("width", [40, 60, 120, 200])
-@pytest.mark.wording
 def test_a_narrow_strip_drops_stages_but_keeps_their_names(width: int) -> None:
     shown = chips(scene_at(DEAD), width)
     assert "▸ Keep hints" in shown
@@ -70,14 +68,12 @@ def test_a_narrow_strip_drops_stages_but_keeps_their_names(width: int) -> None:
 
 
 @pytest.mark.parametrize(("width", "height"), [(120, 5), (80, 4)])
-@pytest.mark.wording
 def test_the_last_row_counts_down_to_the_next_event(width: int, height: int) -> None:
     for at, event in ((SUSPECTED, "n4 is declared dead"), (DEAD, "n4 leaves the ring")):
         scene = replace(scene_at(at), frozen=at != DEAD)  # Live, a suspicion is too brief.
         assert re.search(rf"[Ii]n [\d.]+ s.* {event}", panel(scene, width, height)[-2])
 
 
-@pytest.mark.wording
 def test_keys_are_offered_only_where_they_work() -> None:
     scene = scene_at(QUIET, selected=N4, can_inject_faults=True, writable=True)
     assert " k  to kill n4" in panel(scene)[3]
@@ -166,7 +162,6 @@ def test_a_split_shows_the_failover_on_either_side(previous: str) -> None:
 
 
 @pytest.mark.parametrize("width", [80, 100])
-@pytest.mark.wording
 def test_a_narrow_strip_omits_stages_instead_of_renaming_them(width: int) -> None:
     for at in (QUIET, DEAD, RECOVERED):
         wide, narrow = (" ".join(chips(scene_at(at), each)) for each in (120, width))
@@ -183,7 +178,6 @@ def test_a_kill_is_reported_before_any_node_has_noticed_it() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_title_names_every_wiped_node() -> None:
     scene = SimulatedCluster().run("wipe n1", "wipe n2", "wipe n5", 1).scene
     assert "n1, n2 and n5 wiped" in panel(scene, 80)[0]

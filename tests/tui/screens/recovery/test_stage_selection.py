@@ -137,7 +137,6 @@ def test_a_skipped_stage_has_no_messages() -> None:
 
 
 @pytest.mark.parametrize("size", SIZES)
-@pytest.mark.wording
 def test_every_size_reaches_the_chart_the_graphs_and_the_checks(size: tuple[int, int]) -> None:
     scene = scene_at(RECOVERED)
     first = paint(scene, *size)

@@ -19,8 +19,6 @@ from tui.scene import Scene
 from tui.screens.chrome.timeline import paint_timeline_row
 from tui.screens.registry import paint_screen
 
-pytestmark = pytest.mark.wording
-
 
 def overview(scene: Scene, width: int, height: int) -> str:
     return "\n".join(paint_screen("overview", scene, width, height).lines())

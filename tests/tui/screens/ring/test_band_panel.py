@@ -136,7 +136,6 @@ def test_selection_is_visible_without_colour(glyphs: GlyphSet) -> None:
     assert lit.lines()[1:-4] != panel(scene).lines()[1:-4]
 
 
-@pytest.mark.wording
 def test_legend_counts_unreachable_partitions_apart_from_those_below_quorum() -> None:
     up = Counter(len({"n4", "n5"}.intersection(owners(FIVE, p))) for p in range(64))
     text = "\n".join(panel(cluster_of(5, "n1", "n2", "n3")).lines())

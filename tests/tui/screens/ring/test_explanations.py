@@ -16,7 +16,7 @@ from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedClus
 from tui.scene import ON_STAGE, Scene
 from tui.screens.registry import paint_screen
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 
 SIZES = (80, 24), (120, 36)
 RULE, OFFER, RESULT, POINTER = "Rendezvous", "Press →", "modulo placement", "Press 2"

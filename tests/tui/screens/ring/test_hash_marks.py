@@ -66,7 +66,6 @@ def test_figure_is_near_the_hash_and_in_its_partition(partitions: int) -> None:
         assert int(figure * partitions) == int(position(key) * partitions)
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(("partitions", "size"), list(product((8, 64), PANEL_SIZES)))
 def test_mark_is_at_the_hash(partitions: int, size: tuple[int, int]) -> None:
     for key in KEYS:
@@ -90,7 +89,6 @@ def test_marks_cover_no_name() -> None:
             assert "".join(frame.chars[hit.y][hit.x : hit.x + hit.width]).strip() == hit.target
 
 
-@pytest.mark.wording
 def test_overview_has_the_marks_only_in_their_step() -> None:
     scene = marking("demo/cart")
     large, small = ("\n".join(paint_screen("overview", scene, *s).lines()) for s in (LARGE, SMALL))

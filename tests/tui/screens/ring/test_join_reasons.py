@@ -19,7 +19,7 @@ from tui.guided import StepPicture
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 
-pytestmark = [pytest.mark.wording, pytest.mark.slow]
+pytestmark = pytest.mark.slow
 
 JOIN = StepPicture(explains_join=True)
 SHAPES = [(5, 8), (3, 8), (5, 64)]

@@ -51,7 +51,6 @@ def test_a_returned_node_is_green_only_after_it_has_received_its_hints() -> None
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_a_split_has_one_name_for_its_partitions_and_one_note_for_its_hints() -> None:
     scene = SimulatedCluster(answers_per_s=40).run(3, "split n3,n5", 1, "kill n1", 6).scene
     text = "\n".join(paint(scene, 120, 36).lines())

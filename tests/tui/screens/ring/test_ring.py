@@ -157,7 +157,6 @@ def test_redis_arcs_carry_the_names_of_their_masters() -> None:
     assert [counts[f"r700{n}"] for n in range(1, 7)] == [2, 2, 2, 1, 1, 1]
 
 
-@pytest.mark.wording
 def test_clusters_without_a_ring_show_members_and_masters() -> None:
     masters = panel(moment("masters"))
     assert [name for name in names(5) if "♛" in node_text(masters, name)] == ["n1", "n3"]
@@ -165,7 +164,6 @@ def test_clusters_without_a_ring_show_members_and_masters() -> None:
     assert re.search("Cluster .* Serf .* 4 of 5 up", panel(moment("serf")).lines()[0])
 
 
-@pytest.mark.wording
 def test_nodes_that_use_another_ring_are_counted() -> None:
     scene = cluster_of(5)
     n2 = replace(scene.view.nodes[NodeId("n2")], ring=table(tuple(names(4))))
@@ -200,7 +198,6 @@ def test_narrow_ownership_table_marks_partly_owned_columns() -> None:
 # --- the tab ------------------------------------------------------------------------------------
 
 
-@pytest.mark.wording
 def test_lookup_leads_from_the_key_to_its_replicas_and_fallbacks() -> None:
     shown = text(paint(cluster_of(5, "n3"), 120, 36))
     assert re.search(r"◆ cat .* 6a8b12bb .* 26 .* n4 +n5 +✕n3 +n1 +n2", shown)
@@ -215,7 +212,6 @@ def test_selected_partition_takes_the_place_of_the_key() -> None:
     assert not re.search(r"\bcat\b", text(frame))
 
 
-@pytest.mark.wording
 def test_redis_lookup_shows_the_slot_and_admits_doubt_where_ranges_meet() -> None:
     shown = text(paint(replace(redis(), followed_key="a{foo}b"), 120, 36))
     assert re.search(r"12182 .* r7003 +r7006", shown)
@@ -225,12 +221,10 @@ def test_redis_lookup_shows_the_slot_and_admits_doubt_where_ranges_meet() -> Non
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_notes_show_transfers() -> None:
     assert "n1 is receiving" in text(paint(scene_at(KILLED + 9_600_000, removed_story), 120, 36))
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("name", "width", "height"),
     [("dead", 120, 36), ("split", 80, 24), ("redis", 120, 36), ("crowd", 120, 36)],
@@ -239,7 +233,6 @@ def test_tab_matches_its_golden_frame(name: str, width: int, height: int) -> Non
     assert_golden_body(f"ring-{name}-{width}x{height}", paint(moment(name), width, height))
 
 
-@pytest.mark.wording
 def test_large_picture_matches_its_golden_frame() -> None:
     assert_golden("ring-panel-large", panel(replace(cluster_of(5, "n3"), colour=False), 94, 46))
 

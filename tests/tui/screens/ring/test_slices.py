@@ -215,13 +215,11 @@ def test_ownership_shows_from_where_and_to_where_replicas_moved(size, steps) -> 
     assert "Replicas per node" not in "\n".join(frame.lines())
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [(80, 24), (120, 36)])
 def test_ring_tab_with_slices(size) -> None:
     assert_golden_body(f"ring-slices-{size[0]}x{size[1]}", paint(cluster_after(*JOIN).scene, *size))
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("fault", ["kill n4", "split n1,n2"])
 def test_forecast_names_only_the_nodes_that_get_a_replica(fault: str) -> None:
     cluster = SimulatedCluster(partitions=8).run(fault, 6)

@@ -129,7 +129,6 @@ def test_large_cluster_keeps_the_cards_that_have_a_value() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("fault", "rows"),
     [
@@ -151,7 +150,6 @@ def test_failed_node_shows_the_cause_and_its_last_value(fault: str, rows: list[s
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_selecting_a_killed_node_keeps_the_cause(size: tuple[int, int]) -> None:
     scene, victim = after("kill")
@@ -247,7 +245,6 @@ def test_small_ring_names_every_replica_and_marks_failed_and_new_ones(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize(
     ("fault", "partitions", "size"),
     [("kill", 0, SMALL), ("kill", 0, MEDIUM), ("split", 0, MEDIUM), ("add", 16, MEDIUM)],
@@ -262,7 +259,6 @@ def test_picture_matches_its_golden_frame(
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_legend_of_the_selected_node_does_not_continue_the_caption() -> None:
     cluster = Cluster(5)
     cluster.put(b"a", cluster.replicas[0])

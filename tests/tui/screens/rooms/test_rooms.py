@@ -79,12 +79,10 @@ def lane(frame: Frame, name: str) -> str:
 @pytest.mark.slow
 @pytest.mark.parametrize(("width", "height"), SIZES)
 @pytest.mark.parametrize("moment", MOMENTS)
-@pytest.mark.wording
 def test_lanes_match_golden_file(moment: str, width: int, height: int) -> None:
     assert_golden_body(f"rooms-{moment}-{width}x{height}", paint(scene(moment), width, height))
 
 
-@pytest.mark.wording
 def test_marks_are_distinct_in_monochrome_ascii() -> None:
     frame = paint(scene("emptying", colour=False, glyphs="ascii"), 80, 24)
     assert_golden_body("rooms-emptying-ascii-80x24", frame)
@@ -102,7 +100,6 @@ def test_rooms_screen_paints_at_any_size(moment: str, width: int, height: int) -
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_screen_without_rooms_shows_a_message() -> None:
     shown = text(paint(scene_at(KILLED), 80, 24))
     assert "No node has reported a room yet." in shown
@@ -114,7 +111,6 @@ def test_screen_without_rooms_shows_a_message() -> None:
 @pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.parametrize("count", [1, 2, 12, 40])
-@pytest.mark.wording
 def test_any_number_of_nodes_has_lanes(count: int) -> None:
     view = fold(ClusterView(), settled(60, count).sorted())
     for width, height in (*SIZES, (200, 60)):
@@ -137,7 +133,6 @@ def test_every_room_has_one_mark_in_its_nodes_lane_and_names_where_they_fit() ->
         assert lane(small, name).split()[-1] == str(held[name])
 
 
-@pytest.mark.wording
 def test_aggregated_mark_shows_the_worst_state_and_the_room_count() -> None:
     shown = text(paint(scene("thousand"), 80, 24))
     assert "each mark is the worst of 3 rooms" in shown
@@ -186,7 +181,6 @@ def test_moved_room_is_briefly_marked_at_its_source_and_target() -> None:
     assert "↓ room-6" in lane(frame, "n4")
 
 
-@pytest.mark.wording
 def test_line_connects_the_source_and_target_lanes_of_a_move() -> None:
     calm, moving = paint(scene("calm"), 120, 36), paint(scene("drained"), 120, 36)
     assert "◂" not in text(calm)
@@ -206,7 +200,6 @@ def test_rooms_that_run_twice_are_marked_in_both_lanes() -> None:
     assert "◐ room" not in text(paint(scene_at(HEALED, twins), 120, 36))
 
 
-@pytest.mark.wording
 def test_selected_room_shows_its_node_token_and_recent_events() -> None:
     shown = text(paint(scene("emptying"), 120, 36))
     assert "room-6 quiz" in shown
@@ -218,14 +211,12 @@ def test_selected_room_shows_its_node_token_and_recent_events() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 def test_screen_summarizes_restarts() -> None:
     shown = text(paint(scene_at(HOME_AGAIN, fallen), 120, 36))
     assert "n4's 7 rooms restarted within 2.0 s" in shown
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("size", [(120, 36), (200, 55)])
 def test_rooms_are_listed_only_if_the_tiles_have_no_names(size: tuple[int, int]) -> None:
     assert "╭ Rooms" not in text(paint(scene("twins"), *size))
@@ -293,7 +284,6 @@ def test_the_chosen_room_stands_out_without_colour() -> None:
     assert "selection" in grounds
 
 
-@pytest.mark.wording
 def test_the_help_sheet_names_the_keys_of_rooms() -> None:
     frame = paint(scene("calm"), 120, 36)
     paint_help(frame, scene("calm"), "rooms")
@@ -302,7 +292,6 @@ def test_the_help_sheet_names_the_keys_of_rooms() -> None:
 
 
 @pytest.mark.parametrize("width", [120, 80])
-@pytest.mark.wording
 def test_filter_shows_matching_rooms_and_counts_hidden_rooms(width: int) -> None:
     whole = paint(scene("calm"), width, 36)
     frame = paint(scene("calm", filter="room-12"), width, 36)
@@ -323,7 +312,6 @@ def test_node_filter_shows_its_lane_with_unchanged_counts() -> None:
     assert lane(frame, "n2").split()[-3:] == lane(whole, "n2").split()[-3:]
 
 
-@pytest.mark.wording
 def test_a_merged_duplicate_is_reported_once() -> None:
     shown = "\n".join(paint(scene_at(HEALED, twins), 200, 55).lines())
     stopped = re.findall(r" n\d stopped (\w+ \w+|\S+)", shown)
@@ -367,13 +355,11 @@ def test_a_wall_divides_the_instances_of_each_duplicate(size: tuple[int, int]) -
 
 
 @pytest.mark.parametrize("size", SIZES)
-@pytest.mark.wording
 def test_the_tab_says_what_a_room_is(size: tuple[int, int]) -> None:
     assert "A room is a named process" in text(paint(scene("calm"), *size))
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("architecture", ["masterless", "single"])
 def test_the_tab_promises_a_move_only_if_rooms_move(architecture: str) -> None:
     cluster = SimulatedCluster(3, architecture=architecture, rooms=6, answers_per_s=4).run(2)
@@ -382,7 +368,6 @@ def test_the_tab_promises_a_move_only_if_rooms_move(architecture: str) -> None:
     assert promises_move == all(any(i.node != "n1" for i in room.instances) for room in rooms)
 
 
-@pytest.mark.wording
 def test_the_title_counts_only_running_rooms_as_placed() -> None:
     emptying = scene("emptying")
     title = next(line for line in paint(emptying, 120, 36).lines() if "Placement" in line)

@@ -126,7 +126,6 @@ def test_node_state_in_a_split_comes_from_its_own_side() -> None:
     ]  # fmt: skip
 
 
-@pytest.mark.wording
 def test_views_in_a_split_agree_only_within_each_side() -> None:
     at = KILLED + 5 * SECOND
     view = view_at(at, split_story)

@@ -43,7 +43,6 @@ def test_refused_polls_stop_a_cluster_only_if_masterless_launched_it(is_launched
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 @pytest.mark.parametrize("fault", ["kill n2", "pause n2"])
 def test_ring_legend_has_no_doubt_about_a_stopped_node(fault: str) -> None:
     run, words = demo_after(fault), set()

@@ -243,7 +243,6 @@ def test_separate_mnesia_schemas_are_a_notice_only_within_one_application(other,
     ] * is_reported
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize("connected", [(A,), ()])
 def test_cause_of_a_hung_node_that_a_peer_has_lost(connected):
     answers = nodes(A, B, C, disconnected=(D,)) | {n: nodes(A, B, C)[n] for n in connected}

@@ -65,7 +65,6 @@ async def test_recorded_state_has_only_rabbitmq_findings(state):
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_wording():
     findings = [(state, f) for state in EXPECTED for f in findings_for(await replay(state))]
     text = "\n".join(f"{state}: {describe_finding(finding)}" for state, finding in findings)
@@ -169,7 +168,6 @@ async def test_permissions_are_known_only_if_the_table_has_all_of_them(backends,
     assert await read_permissions(respond, "mnesia") == expected
 
 
-@pytest.mark.wording
 async def test_blocked_user_is_not_a_leak_and_does_not_hide_a_full_vhost():
     connections = {TenantLimit("user", "ada", 0): 0, TenantLimit("vhost", "/", 5): 5}
     answers = await replay("healthy")
@@ -482,7 +480,6 @@ async def test_replica_with_a_hung_log_writer_is_behind(process, behind):
     assert [each.node for each in replicas_in_state(evidence_for(answers), "behind")] == behind
 
 
-@pytest.mark.wording
 async def test_queue_that_lists_a_removed_broker_is_reported():
     members = frozenset({MQ1, MQ2})
     answers = {n: with_broker(s, members=members) for n, s in (await replay("one_down")).items()}

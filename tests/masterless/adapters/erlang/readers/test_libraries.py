@@ -269,7 +269,6 @@ async def test_libraries_are_read_over_a_connection() -> None:
         assert all(is_call_allowed(RemoteCall(*call)) for call in fake.calls)
 
 
-@pytest.mark.wording
 def test_running_library_that_was_not_read_is_reported() -> None:
     responses = NodeResponses(
         applications={"horde": "0.10.0", "swarm": "3.4.0"},
@@ -282,7 +281,6 @@ def test_running_library_that_was_not_read_is_reported() -> None:
     assert detected_library_names(responses.libraries) == {"swarm"}
 
 
-@pytest.mark.wording
 def test_lines_are_truncated_without_cutting_numbers() -> None:
     nodes = tuple(f"n{number}@h{number}" for number in range(12))
     held = LibraryState(
@@ -299,7 +297,6 @@ def test_lines_are_truncated_without_cutting_numbers() -> None:
     ]
 
 
-@pytest.mark.wording
 def test_lines_for_each_state_of_a_library() -> None:
     assert dict(library_detail_rows(STATE)) == {
         "Horde My.Names": "2 members (a, c); 3 names, 2 here: room-a3, room-b1",

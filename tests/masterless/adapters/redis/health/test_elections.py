@@ -65,14 +65,12 @@ async def test_failover_depends_on_the_age_of_the_data(
     assert ("failover-expected" if is_expected else "no-candidate") in subcode
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(("age_s", "verb"), [(6, "can"), (40, "might")])
 async def test_old_copy_is_in_doubt_without_the_settings(monkeypatch, age_s, verb) -> None:
     cluster = with_dead_master(monkeypatch, disconnected(age_s), 6)
     assert f"r7004 {verb} take over" in (await cluster.look()).reasons[0].cause
 
 
-@pytest.mark.wording
 async def test_stalled_replica_might_be_elected_when_its_link_closes(monkeypatch) -> None:
     cluster = with_dead_master(monkeypatch, stalled(40), 6)
     cluster.settings = settings()

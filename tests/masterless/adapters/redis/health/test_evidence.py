@@ -154,7 +154,6 @@ async def test_master_that_responds_is_not_to_be_started(monkeypatch: pytest.Mon
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_fix_is_withheld_while_a_master_is_absent(monkeypatch: pytest.MonkeyPatch) -> None:
     poll = await poll_after(
         monkeypatch,
@@ -219,7 +218,6 @@ async def test_master_without_an_endpoint_is_an_alarm(monkeypatch, endpoint: str
     )
 
 
-@pytest.mark.wording
 async def test_prediction_names_the_settings(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Recorded(monkeypatch, "filled")
     WEAKNESSES["nofailover"][0](cluster)

@@ -53,7 +53,6 @@ async def test_slow_server_clock_makes_no_failover_overdue(monkeypatch) -> None:
     assert await lead(cluster) == EXPECTED
 
 
-@pytest.mark.wording
 async def test_loss_that_fits_several_shards_blames_none_of_them() -> None:
     seen = await losses.two_replicas_took_over_behind.last("one")
     assert seen.finding.cause.startswith("at least one of r25104 and r25105 ")

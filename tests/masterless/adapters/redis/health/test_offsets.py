@@ -129,7 +129,6 @@ async def test_replica_whose_sync_keeps_restarting_is_not_catching_up(cluster, s
     assert outdated_replicas(cluster.view)["r7804"].label == label
 
 
-@pytest.mark.wording
 async def test_sync_loop_of_an_older_replica_suggests_an_upgrade(cluster: Recorded) -> None:
     newer = {"sync_full": "3", "uptime_in_seconds": "15", "redis_version": "8.8.0"}
     cluster.answers[MASTER].info |= newer
@@ -139,7 +138,6 @@ async def test_sync_loop_of_an_older_replica_suggests_an_upgrade(cluster: Record
 
 
 @pytest.mark.slow
-@pytest.mark.wording
 async def test_rows_events_and_checks_all_show_an_outdated_replica(cluster: Recorded) -> None:
     cluster.answers[MASTER].info["master_repl_offset"] = "1001"
     await diagnose(cluster)
@@ -154,7 +152,6 @@ async def test_rows_events_and_checks_all_show_an_outdated_replica(cluster: Reco
     assert events == ["The data on r7804 is outdated", "The data on r7804 is current again"]
 
 
-@pytest.mark.wording
 @pytest.mark.parametrize(("offset", "is_bounded"), [("1000", True), ("1001", False)])
 async def test_prediction_limits_the_loss_only_with_a_current_replica(cluster, offset, is_bounded):
     cluster.answers[MASTER].info |= {"master_repl_offset": offset, "save": ""}
