@@ -101,7 +101,7 @@ def test_demo_that_returns_from_the_talk_keeps_its_partitions(
     command: str, partitions: int, start: Mock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
-        "masterless.cli.commands.talk.present_part", AsyncMock(return_value=Activity.DEMO)
+        "masterless.cli.commands.teaching.present_part", AsyncMock(return_value=Activity.DEMO)
     )
     start.side_effect = [Activity.TALK, 0]
     masterless.main(command.split())
