@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.observe.details.key_copies import NodeCopy
-from cluster.observe.health.table import rule_for
+from cluster.observe.health.order import rule_for
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.stories.story import CausalTrace

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 from msgspec import inspect as types
 
-from cluster.observe.health.table import RULES
+from cluster.observe.health.order import RULES
 from cluster.observe.polling.diagnoses import SHARED, Effect
 from cluster.values.observer.findings import Severity
 from masterless.cli import errors

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final, Literal, NamedTuple
 
-from cluster.observe.health.rooms import is_instance_running, room_host_liveness
+from cluster.observe.health.problems.rooms import is_instance_running, room_host_liveness
 from cluster.observe.state.data.coverage import is_serving, most_common_ring
 from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
 from cluster.observe.view.model import ClusterView

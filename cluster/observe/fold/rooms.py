@@ -4,7 +4,7 @@ rooms.
 Each fact changes one room and a few counters, so its cost doesn't depend on the number of rooms.
 The tables are copied at most once per batch. A `RoomInstance` is one instance of a room, as its node
 last reported it. The instance of a dead process stays until the room serves on another node.
-`cluster.observe.health.rooms` decides at drawing time whether an instance is still valid and whether a room
+`cluster.observe.health.problems.rooms` decides at drawing time whether an instance is still valid and whether a room
 runs twice, because a stored flag could become stale.
 """
 

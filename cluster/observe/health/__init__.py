@@ -3,7 +3,7 @@
 Invariants
 ----------
 
-- The position of a `Rule` in `table` is the only rank of its findings, and a fault precedes a
+- The position of a name in `order` is the only rank of its findings, and a fault precedes a
   recovery. The verdict shows the worst alarm, or a finding that supersedes it.
 - `HealthReport.outcome` alone decides whether a cluster is fine.
 - `client_effect` alone decides whether requests work, and only for the nodes that were read.

@@ -1,9 +1,9 @@
-"""Applies the table of checks to the assessment of a view.
+"""Applies the health checks to the assessment of a view.
 
 The exit status, `--json`, the badge and the verdict all come from the resulting `HealthReport`:
 
-1. Every check in the table runs once, and the adapter's findings are added.
-2. Each finding gets the severity of its row.
+1. Every check runs once, and the adapter's findings are added.
+2. Each finding gets the severity of its rule.
 3. `conclusions` compares the findings with the evidence that a healthy verdict needs.
 4. The findings that others supersede leave the verdict. The rest determine the badge and the
    effect on clients.
@@ -17,10 +17,11 @@ from typing import Final, Literal, NamedTuple, get_args
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.observe.health.checks.clients import UNKNOWN_EFFECT, ClientEffect, client_effect
-from cluster.observe.health.evidence import conclusions
+from cluster.observe.health.order import RANKS, RULES, rank_of, rule_for
+from cluster.observe.health.problems.clients import UNKNOWN_EFFECT, ClientEffect, client_effect
+from cluster.observe.health.problems.evidence import conclusions
 from cluster.observe.health.rule import ClusterState, Rule
-from cluster.observe.health.table import RANKS, RULES, rank_of, rule_for
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment, assess
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.stability import might_relapse, recently_heard, unstable_nodes
@@ -52,7 +53,7 @@ _CHECKS_WITHOUT_REPORTS: Final = tuple(
 
 
 class Entry(NamedTuple):
-    """A finding, with the row that applies to it."""
+    """A finding, with the rule that applies to it."""
 
     finding: Finding
     rule: Rule
@@ -62,6 +63,10 @@ class Entry(NamedTuple):
     @property
     def tone(self) -> Tone:
         return self.rule.tone or _TONE_OF_SEVERITY[self.finding.severity]
+
+    @property
+    def kinds(self) -> Symptom:
+        return rule_for(self.finding.code, self.finding.subcode).kinds_of(self.finding.subcode)
 
     def is_among(self, names: tuple[str, ...]) -> bool:
         """Return whether `names` has the finding's code or its "code/subcode"."""
@@ -229,7 +234,7 @@ def _with_lasting_cause(assessment: Assessment, entries: list[Entry]) -> list[En
             # The other nodes serve their clients, so the cluster isn't unavailable.
             effects.append(entry._replace(rule=replace(entry.rule, state="DEGRADED")))
             continue
-        is_symptom = entry.is_among(lasting[0].rule.absorbs)
+        is_symptom = bool(entry.kinds & lasting[0].rule.absorbs)
         is_absence = entry.is_fault and not running.issuperset(entry.finding.nodes)
         if entry not in lasting and (is_absence or not is_symptom):
             others.append(entry)
@@ -320,15 +325,17 @@ def _are_unread_nodes_unstable(assessment: Assessment) -> bool:
 
 
 def entry_of(finding: Finding) -> Entry:
-    """Return the entry for a finding of a check. Its row decides whether it is an alarm."""
+    """Return the entry for a finding of a check. Its rule decides whether it is an alarm."""
     rule = rule_for(finding.code, finding.subcode)
     return Entry(replace(finding, alarm=rule.severity != "info"), rule)
 
 
 def _rule_of_reported(view: ClusterView, finding: Finding) -> Rule:
-    """Return the row for an adapter's finding, adjusted by what the adapter declares."""
+    """Return the rule for an adapter's finding, adjusted by what the adapter declares."""
     rule, traits = rule_for(finding.code, finding.subcode), traits_of(view.nodes)
-    if rule.check is not None:  # The row describes a check of masterless that has the same subcode.
+    if (
+        rule.check is not None
+    ):  # The rule describes a check of masterless that has the same subcode.
         rule = rule_for(finding.code)
     if not finding.alarm:
         if rule.subcode and rule.severity == "info":
@@ -363,7 +370,7 @@ def _apply_warnings(entries: list[Entry], effect: ClientEffect) -> list[Entry]:
 
 def _reading_position(entry: Entry) -> int:
     """Return the sort key of an entry. An adapter's notices keep their order, and take the position
-    of the first row for such notices.
+    of the first rule for such notices.
     """
     if entry.is_reported and not entry.finding.alarm and entry.rule.dashboard != "news":
         return RANKS["leader-changed"]
@@ -371,12 +378,13 @@ def _reading_position(entry: Entry) -> int:
 
 
 def _representative(entry: Entry, entries: Sequence[Entry]) -> Entry:
-    """Return the entry that takes the place of `entry` in the verdict. The table has no cycles."""
+    """Return the entry that takes the place of `entry` in the verdict. The rules have no cycles."""
     if entry.is_reported:
         return entry
-    unexplained = set(entry.finding.nodes)
+    unexplained, kinds = set(entry.finding.nodes), entry.kinds
     for other in entries:
-        if not other.rule.supersedes or not entry.is_among(other.rule.supersedes):
+        is_replaced = other.rule.replaces and entry.is_among(other.rule.replaces)
+        if not (is_replaced or kinds & other.rule.explains):
             continue
         unexplained.difference_update(other.finding.nodes, other.finding.must_start)
         if not (entry.rule.per_node and unexplained):

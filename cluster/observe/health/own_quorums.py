@@ -6,8 +6,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.observe.health.checks.clients import client_effect
 from cluster.observe.health.findings import Entry, HealthReport, entry_of
+from cluster.observe.health.problems.clients import client_effect
 from cluster.observe.health.statements import info_finding
 from cluster.observe.state.assessment import assess
 from cluster.observe.view.key_operation import Quorums

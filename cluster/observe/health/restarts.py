@@ -7,18 +7,18 @@ from typing import Literal, NamedTuple
 
 from cluster.config import TimeUs
 from cluster.observe.health.alarms import alarms, is_member_state
-from cluster.observe.health.checks.instability import check_stability
-from cluster.observe.health.checks.other_clusters import check_seeds
-from cluster.observe.health.checks.slow_nodes import check_slow_nodes
-from cluster.observe.health.checks.voters import reason_to_wait_for_voters
-from cluster.observe.health.evidence import (
+from cluster.observe.health.findings import assess_health
+from cluster.observe.health.order import rule_for
+from cluster.observe.health.problems.evidence import (
     format_first_and_n_more,
     single_point_of_failure_finding,
     unknown_replica_checks,
 )
-from cluster.observe.health.findings import assess_health
+from cluster.observe.health.problems.instability import check_stability
+from cluster.observe.health.problems.other_clusters import check_seeds
+from cluster.observe.health.problems.slow_nodes import check_slow_nodes
+from cluster.observe.health.problems.voters import reason_to_wait_for_voters
 from cluster.observe.health.statements import drop_none, sorted_nodes
-from cluster.observe.health.table import rule_for
 from cluster.observe.health.verdict import verdict
 from cluster.observe.state.assessment import Assessment, assess
 from cluster.observe.state.data.coverage import most_common_ring

@@ -1,4 +1,4 @@
-"""`Rule`, one row of the table of health checks."""
+"""`Rule`, the declaration of one kind of finding."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import Literal
 
 from msgspec import Struct
 
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.view.format import Tone
 from cluster.observe.view.names import ScreenName
@@ -33,8 +34,19 @@ class Rule(Struct, frozen=True):
     """
     description: str
     """The explanation in the status reference."""
-    supersedes: tuple[str, ...] = ()
-    """The codes or "code/subcode" names of the findings that this one replaces in the verdict."""
+    kinds: Symptom = Symptom.NONE
+    """The kinds of symptom that the finding is."""
+    subcode_kinds: dict[str, Symptom] = {}
+    """Further kinds of the subcodes that have no rule of their own."""
+    explains: Symptom = Symptom.NONE
+    """The kinds of finding that this one supersedes. A superseded alarm leaves the verdict and the
+    badge, but still sets the exit status. A superseded notice is dropped. Nothing supersedes the
+    finding of an adapter.
+    """
+    replaces: tuple[str, ...] = ()
+    """The codes or "code/subcode" names of further findings that this one supersedes, such as a less
+    precise statement of the same problem.
+    """
     subcodes: dict[str, str] = {}
     """The explanations of the subcodes that have no rule of their own."""
     state: ClusterState | None = None
@@ -88,7 +100,7 @@ class Rule(Struct, frozen=True):
     """Whether the verdict needs the summary, because the short text of an alarm omits its cause."""
     explains_suspicions: bool = False
     """Whether the finding is the cause of those that concern only running nodes."""
-    absorbs: tuple[str, ...] = ()
+    absorbs: Symptom = Symptom.NONE
     """The findings that come and go while this one lasts. Unlike superseded notices, they stay in
     `--json`. They leave the verdict only if all their nodes are running.
     """
@@ -96,6 +108,9 @@ class Rule(Struct, frozen=True):
     """The code of the alarm whose next step the finding repeats."""
     shows_only_first: bool = False
     """Whether the verdict has only the check's first finding. The others stay in `--json`."""
+
+    def kinds_of(self, subcode: str) -> Symptom:
+        return self.kinds | self.subcode_kinds.get(subcode, Symptom.NONE)
 
     @property
     def concerns_data(self) -> bool:

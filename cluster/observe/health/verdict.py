@@ -1,6 +1,6 @@
 """Lays out the verdict, the first sentence of every screen, from the findings about a cluster.
 
-The layout only orders, shortens and omits findings. It reads the rows of the table, and never a
+The layout only orders, shortens and omits findings. It reads the rules, and never a
 finding's code. The verdict of a masterless cluster gives the cause first, and then the effect on
 clients. There are two forms, and both show the worst alarm or the finding that supersedes it:
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.observe.health.findings import assess_health
-from cluster.observe.health.table import rank_of
+from cluster.observe.health.order import rank_of
 from cluster.observe.recording.cluster_restart import ClusterRestart
 from cluster.observe.recording.failed_requests import FailureRun
 from cluster.observe.recording.timeline import FactTimeline

@@ -33,7 +33,7 @@ from cluster.facts.node import (
     TermEnded,
 )
 from cluster.facts.observer import ProcessObserved, ServiceObserved, WindowClosed
-from cluster.observe.health.table import ranked
+from cluster.observe.health.order import ranked
 from cluster.observe.polling.poll import LoggedFact, Poll, PolledNode, PolledState, reported_states
 from cluster.observe.sources.observed_facts import ObservedStateDiffer
 from cluster.observe.sources.sanitize import (

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.observe.fold.fold import fold
-from cluster.observe.health.evidence import unknown_replica_checks
+from cluster.observe.health.problems.evidence import unknown_replica_checks
 from cluster.observe.polling.adapter import EngineAdapter
 from cluster.observe.polling.errors import PollError
 from cluster.observe.polling.poll import ELECTION_S, LoggedFact, Poll

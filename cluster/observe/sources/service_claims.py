@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.observe.health.evidence import unmet_requirement_alarm
+from cluster.observe.health.problems.evidence import unmet_requirement_alarm
 from cluster.observe.polling.poll import Poll
 from cluster.observe.state.requirements import needed_unknown_replicas, replicas_in_state
 

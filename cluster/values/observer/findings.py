@@ -35,7 +35,7 @@ NoticeCode = Literal[
 ]  # fmt: skip
 """Codes of informational findings that adapters report. Scripts depend on them."""
 FindingCode = str
-"""A code from `cluster.observe.health.table`. A recording from a later release can contain others."""
+"""A code from `cluster.observe.health.order`. A recording from a later release can contain others."""
 
 Severity = Literal["critical", "warning", "info"]
 

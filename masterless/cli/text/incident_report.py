@@ -18,7 +18,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
-from cluster.observe.health.table import RANKS
+from cluster.observe.health.order import RANKS
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.recording.cluster_restart import ClusterRestart
 from cluster.observe.recording.failed_requests import FailureRun

@@ -12,7 +12,7 @@ import pytest
 
 from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
 from cluster.observe.details.room_lanes import locate_room
-from cluster.observe.health.rooms import check_rooms
+from cluster.observe.health.problems.rooms import check_rooms
 from cluster.values.members import NodeId
 from masterless.cli.http_requests import send_request
 from tests.system.real.stage import Stage, now, stage

@@ -7,7 +7,7 @@ from itertools import permutations
 
 import pytest
 
-from cluster.observe.health.table import RULES
+from cluster.observe.health.order import RULES
 from cluster.observe.polling.poll import Poll
 from cluster.observe.sources.service_claims import with_severities
 from cluster.values.observer.findings import Finding

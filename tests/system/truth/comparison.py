@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from cluster.observe.details.incident_stages import incident_stages
 from cluster.observe.health.findings import assess_health
-from cluster.observe.health.table import rule_for
+from cluster.observe.health.order import rule_for
 from cluster.observe.health.verdict import brief_verdict, verdict
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.view.model import ClusterView

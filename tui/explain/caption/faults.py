@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from cluster.observe.health.checks.clients import client_effect
 from cluster.observe.health.cluster_state import cluster_state
+from cluster.observe.health.problems.clients import client_effect
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.nodes.liveness import are_running
 from cluster.observe.state.sides import blocked_links

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from cluster.observe.health.table import rule_for
+from cluster.observe.health.order import rule_for
 from cluster.observe.view.format import NAME, StatusLine
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.names import ScreenName

@@ -10,7 +10,11 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import NameClaimed, NameFenced, RoomExited
 from cluster.observe.details.room_lanes import locate_room
 from cluster.observe.fold.fold import describe_fact
-from cluster.observe.health.rooms import check_rooms, is_instance_running, room_host_liveness
+from cluster.observe.health.problems.rooms import (
+    check_rooms,
+    is_instance_running,
+    room_host_liveness,
+)
 from cluster.observe.state.nodes.agreement import is_live, member_agreement
 from cluster.observe.view.format import counted, duration, join_spaced, joined
 from cluster.observe.view.glyphs import SETS

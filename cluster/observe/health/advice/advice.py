@@ -13,10 +13,10 @@ from cluster.observe.health.advice.advice_step import AdviceStep
 from cluster.observe.health.advice.certificate_advice import certificate_advice
 from cluster.observe.health.advice.discards import discard_advice
 from cluster.observe.health.advice.request_advice import request_advice
-from cluster.observe.health.checks.members import member_state_text
-from cluster.observe.health.checks.slow_nodes import STALL_CAUSES, reports_stalls
-from cluster.observe.health.checks.voters import departed_voters
 from cluster.observe.health.findings import assess_health
+from cluster.observe.health.problems.members import member_state_text
+from cluster.observe.health.problems.slow_nodes import STALL_CAUSES, reports_stalls
+from cluster.observe.health.problems.voters import departed_voters
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.state.assessment import Assessment, assess
 from cluster.observe.state.data.coverage import has_left

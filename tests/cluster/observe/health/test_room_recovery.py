@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.facts.node import RoomStarted
 from cluster.observe.fold.fold import fold
 from cluster.observe.fold.rooms import RoomRecoveryTracker
-from cluster.observe.health.rooms import check_rooms, room_health_findings
+from cluster.observe.health.problems.rooms import check_rooms, room_health_findings
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.rooms import RoomsRecovery
 from tests.tui.narrator import MS, N4

@@ -29,7 +29,7 @@ from cluster.observe.details.room_lanes import locate_room
 from cluster.observe.fold.events import RoomEvent
 from cluster.observe.fold.fold import describe_fact, fold
 from cluster.observe.health.findings import health_findings
-from cluster.observe.health.rooms import check_rooms
+from cluster.observe.health.problems.rooms import check_rooms
 from cluster.observe.health.verdict import verdict
 from cluster.observe.view.model import LAB, ClusterView
 from cluster.observe.view.rooms import BurstKind, RoomEventBurst

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from cluster.observe.health.findings import HealthReport, assess_health
-from cluster.observe.health.table import rule_for
+from cluster.observe.health.order import rule_for
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.view.model import ClusterView

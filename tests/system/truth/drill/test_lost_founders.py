@@ -6,8 +6,8 @@ import pytest
 
 from cluster.config import DEMO, LAN, SECOND
 from cluster.observe.health.advice.advice import operator_advice
-from cluster.observe.health.checks.voters import STARTUP_US
 from cluster.observe.health.findings import assess_health
+from cluster.observe.health.problems.voters import STARTUP_US
 from cluster.protocol.inputs import CorruptionFound
 from masterless.cli.text.status_report import build_status
 from tests.system.truth.drill.cluster import SERVED, DrillCluster, Vantage

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from cluster.config import MS
 from cluster.observe.health import rooms
 from cluster.observe.health.findings import assess_health
-from cluster.observe.health.rooms import check_rooms
+from cluster.observe.health.problems.rooms import check_rooms
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.view.names import ScreenName
 from cluster.sim.interactive.manual_requests import ManualRequest

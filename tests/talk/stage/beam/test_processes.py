@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.observe.health.rooms import check_rooms
+from cluster.observe.health.problems.rooms import check_rooms
 from talk.stage.beam.cluster import BeamCluster
 from talk.stage.beam.processes import is_elixir_installed
 

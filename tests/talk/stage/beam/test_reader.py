@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cluster.observe.fold.fold import fold
-from cluster.observe.health.rooms import check_rooms
+from cluster.observe.health.problems.rooms import check_rooms
 from cluster.observe.view.model import ClusterView
 from cluster.values.members import MemberState, NodeId
 from talk.check import check_deck

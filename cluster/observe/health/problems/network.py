@@ -7,11 +7,14 @@ blocked UDP or a small MTU for a short time, so these causes need more evidence 
 from __future__ import annotations
 
 from collections import defaultdict
+from functools import partial
 from itertools import chain
 from typing import Final, NamedTuple
 
-from cluster.observe.health.checks.slow_nodes import reports_stalls, timing_of
+from cluster.observe.health.problems.slow_nodes import reports_stalls, timing_of
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.agreement import MemberViews
 from cluster.observe.state.nodes.stability import has_unstable_link
@@ -198,3 +201,33 @@ def _small_mtu_alarm(paths: list[_ReportedPathProblem]) -> Finding:
         short_step="lower the MTU of their interfaces",
         link_screen="members",
     )
+
+
+_path_problem = partial(
+    Rule, check=check_network, severity="critical", explains=Symptom.REPLICA_COUNT
+)
+
+RULES: Final = (
+    _path_problem(
+        "queries-refused/tcp-blocked",
+        description="Requests fail because TCP connections between nodes fail, although UDP packets "
+        "from the peers arrive.",
+        state="UNAVAILABLE",
+    ),
+    _path_problem(
+        "links-missing/too-many-files",
+        description="A node has run out of file descriptors and can't connect to its peers.",
+    ),
+    _path_problem(
+        "links-missing/tcp-blocked",
+        description="TCP connections to a peer fail, although UDP packets from that peer arrive.",
+    ),
+    _path_problem(
+        "links-missing/udp-blocked",
+        description="UDP probes between two nodes get no response, although TCP works.",
+    ),
+    _path_problem(
+        "links-missing/mtu-too-small",
+        description="Connections between two nodes stall because the network drops large packets.",
+    ),
+)

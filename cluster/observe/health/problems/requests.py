@@ -5,15 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from cluster.observe.health.checks.clients import client_effect
-from cluster.observe.health.checks.data import COPYING_US, check_availability
-from cluster.observe.health.checks.members import member_state_text, unhealthy_nodes_by_state
-from cluster.observe.health.checks.request_errors import error_reasons
-from cluster.observe.health.checks.room_code import check_room_code
 from cluster.observe.health.incidents import request_rate_finding
+from cluster.observe.health.problems.clients import client_effect
+from cluster.observe.health.problems.data import COPYING_US, check_availability
+from cluster.observe.health.problems.members import member_state_text, unhealthy_nodes_by_state
+from cluster.observe.health.problems.request_errors import error_reasons
+from cluster.observe.health.problems.room_code import check_room_code
 from cluster.observe.health.refusals import SPAN_US, currently_failing_nodes, measured_failures
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.secrets import find_secret_mismatch
 from cluster.observe.health.statements import drop_none, info_finding
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK
@@ -160,3 +162,75 @@ def failing_disks_text(names: list[NodeId], max_names: int = 5) -> str:
     if len(names) == 1:
         return f"{names[0]}'s disk rejects"
     return f"the disks of {joined(names, max_names)} reject"
+
+
+RULES: Final = (
+    Rule(
+        "queries-refused/operations-fail",
+        check_operations,
+        "critical",
+        "Many valid reads and writes recently failed on some nodes, although no node is down.",
+        explains=Symptom.CLIENT_EFFECT | Symptom.FAILING_REQUESTS,
+        state="UNAVAILABLE",
+        part="effect",
+    ),
+    Rule(
+        "writes-refused/refusing",
+        check_disks,
+        "critical",
+        "Fewer disks accept writes than the write quorum needs.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES,
+        state="UNAVAILABLE",
+        part="cause",
+    ),
+    Rule(
+        "writes-refused/disk-hung",
+        check_disks,
+        "critical",
+        "A commit has taken longer than a request may, and too few other disks accept writes.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES,
+        state="UNAVAILABLE",
+        part="cause",
+    ),
+    Rule(
+        "application-stopped/room-calls-fail",
+        check_room_calls,
+        "critical",
+        "Many valid room calls recently failed on some nodes, although no node is down.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES | Symptom.ROOMS_WELL,
+    ),
+    Rule(
+        "copies-missing/refusing",
+        check_disks,
+        "warning",
+        "The disks of some nodes reject writes, but enough others remain for a write quorum.",
+        explains=Symptom.ALL_AVAILABLE,
+        part="cause",
+    ),
+    Rule(
+        "copies-missing/disk-hung",
+        check_disks,
+        "warning",
+        "A commit has taken longer than a request may, but enough other disks accept writes.",
+        explains=Symptom.ALL_AVAILABLE,
+        part="cause",
+    ),
+    Rule(
+        "disk-refuses-writes",
+        check_disks,
+        "info",
+        "A node's disk rejects writes.",
+        explains=Symptom.ALL_AVAILABLE,
+        tone="warn",
+        shown="always",
+    ),
+    Rule(
+        "client-rates",
+        check_request_rate,
+        "info",
+        "The finding reports the rate of saved writes or served requests.",
+        dashboard="omitted",
+        part="rates",
+        kinds=Symptom.RATES,
+    ),
+)

@@ -1,4 +1,4 @@
-"""Tests that the table of checks is consistent, and that it alone determines the verdict."""
+"""Tests that the rules are consistent, and that they alone determine the verdict."""
 
 from __future__ import annotations
 
@@ -12,10 +12,11 @@ from msgspec.structs import replace
 from cluster.config import ArchitectureName
 from cluster.facts.envelope import Fact
 from cluster.observe.fold.fold import fold
-from cluster.observe.health import findings, table
+from cluster.observe.health import findings, order
 from cluster.observe.health.findings import assess_health
+from cluster.observe.health.order import RULES, rule_for
 from cluster.observe.health.rule import Rule
-from cluster.observe.health.table import RULES, rule_for
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.health.verdict import brief_verdict, verdict
 from cluster.observe.view.model import ClusterView
 from cluster.values.observer.findings import AlarmCode, Finding, NoticeCode
@@ -23,6 +24,7 @@ from masterless import ClusterError, Simulation
 from masterless.cli.text.status_report import build_status
 from tests.cluster.observe.diagnoses import diagnosis
 from tests.cluster.observe.scenarios import SCENARIOS
+from tests.masterless.adapters.tables import TABLES
 from tests.tui.story import QUIET, view_at
 
 DECLARED = {rule.name for rule in RULES} | {
@@ -31,8 +33,13 @@ DECLARED = {rule.name for rule in RULES} | {
 
 
 def superseded_by(name: str) -> set[str]:
-    targets = rule_for(*name.split("/")).supersedes
-    return {each for each in DECLARED if each in targets or each.partition("/")[0] in targets}
+    rule, superseded = rule_for(*name.split("/")), set()
+    for each in DECLARED:
+        code, _, subcode = each.partition("/")
+        kinds = rule_for(code, subcode).kinds_of(subcode)
+        if kinds & rule.explains or each in rule.replaces or code in rule.replaces:
+            superseded.add(each)
+    return superseded
 
 
 SUPERSEDED = {name: superseded_by(name) for name in DECLARED}
@@ -62,8 +69,28 @@ def test_every_code_has_exactly_one_row() -> None:
 
 
 def test_rows_supersede_only_declared_findings_and_form_no_cycle() -> None:
-    assert {name for rule in RULES for name in rule.supersedes} <= DECLARED
+    assert {name for rule in RULES for name in rule.replaces} <= DECLARED
     TopologicalSorter(SUPERSEDED).prepare()
+
+
+def test_every_ranked_name_has_a_rule_or_is_declared_by_an_adapter() -> None:
+    declared = {
+        f"{row.code}/{subcode}"
+        for table in TABLES.values()
+        for row in table.rows
+        for subcode in row.subcodes
+    }
+    assert len(order.ORDER) == len(set(order.ORDER))
+    assert set(order.ORDER) - {rule.name for rule in RULES} <= declared
+
+
+def test_every_kind_of_symptom_is_declared_and_explained() -> None:
+    declared = explained = Symptom.NONE
+    for rule in RULES:
+        explained |= rule.explains | rule.absorbs
+        for subcode in ("", *rule.subcodes):
+            declared |= rule.kinds_of(subcode)
+    assert declared == explained == ~Symptom.NONE
 
 
 def test_a_notice_that_hides_an_alarm_is_not_good() -> None:
@@ -77,8 +104,8 @@ def test_a_row_is_enough_to_show_a_new_alarm(monkeypatch: pytest.MonkeyPatch) ->
     rule = Rule(
         "voters-even", lambda _: [Finding("voters-even", "A tie is possible")], "warning", ""
     )
-    monkeypatch.setitem(table._BY_NAME, rule.name, rule)
-    monkeypatch.setitem(table.RANKS, rule.name, len(RULES))
+    monkeypatch.setitem(order._BY_NAME, rule.name, rule)
+    monkeypatch.setitem(order.RANKS, rule.name, len(RULES))
     monkeypatch.setattr(findings, "_CHECKS", (*findings._CHECKS, rule.check))
     view = replace(view_at(QUIET))
     status = build_status(view, QUIET)

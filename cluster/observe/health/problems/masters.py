@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from functools import partial
 from typing import Final
 
 from cluster.observe.health.absences import absence_predicate
-from cluster.observe.health.checks.clients import client_effect
-from cluster.observe.health.checks.voters import blocked_election_finding
+from cluster.observe.health.problems.clients import client_effect
+from cluster.observe.health.problems.voters import blocked_election_finding
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import drop_none, info_finding, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.masters import (
@@ -292,3 +295,200 @@ def check_earlier_discards(assessment: Assessment) -> Iterator[Finding]:
         subcode="earlier",
         summary=f"{impact}, {step}",
     )
+
+
+_blocked_election = partial(
+    Rule,
+    check=check_master,
+    severity="critical",
+    explains=Symptom.REPLICA_COUNT,
+    replaces=("too-few-owners/below-quorum", "master-missing/electing"),
+    state="UNAVAILABLE",
+)
+
+RULES: Final = (
+    Rule(
+        "writes-discarded",
+        check_discarded_writes,
+        "critical",
+        "A `failover` cluster has discarded acknowledged writes in order to follow one master.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES,
+        subcodes={"acknowledged": "The writes were discarded in the last few seconds."},
+        state="DATA LOSS",
+        screen="events",
+        outlasts_wait=True,
+    ),
+    _blocked_election(
+        "no-master/founders-not-started",
+        description="A new `majority` cluster is waiting for founders before it holds its first election.",
+    ),
+    _blocked_election(
+        "no-master/voters-down",
+        description="A `majority` cluster has no master, because too few founders are reachable.",
+        kinds=Symptom.NO_MAJORITY,
+    ),
+    _blocked_election(
+        "no-master/voters-lost-data",
+        description="A `majority` cluster has no master, because most founders have empty or damaged data "
+        "directories.",
+    ),
+    Rule(
+        "no-master/not-followed",
+        check_master,
+        "critical",
+        "The live nodes don't all follow the same master.",
+        kinds=Symptom.NO_MASTER,
+    ),
+    Rule(
+        "several-masters/all-write",
+        check_master,
+        "info",
+        "Each master accepts writes, and all but one will discard them.",
+        explains=Symptom.NO_MASTER | Symptom.SERVED,
+        replaces=("master-leads", "client-answers"),
+        state="SPLIT BRAIN",
+        tone="bad",
+        part="effect",
+        shortest="There are several masters",
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "several-masters",
+        check_master,
+        "info",
+        "More than one node claims to be the master.",
+        explains=Symptom.NO_MASTER,
+        state="DEGRADED",
+        tone="bad",
+        screen="members",
+        subcodes={
+            "one-commits": "Only the master with the latest term can commit writes.",
+        },
+        part="effect",
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "followers",
+        check_master,
+        "info",
+        "The finding reports which nodes follow each master.",
+        shown="after-subject",
+        screen="members",
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "master-missing/irreplaceable",
+        check_master,
+        "info",
+        "The fixed master of a `single` or `primary` cluster is down.",
+        explains=Symptom.ABSENCE | Symptom.FAILURE | Symptom.NO_MASTER | Symptom.NO_MAJORITY,
+        replaces=("nodes-agree/node-left", "split-service"),
+        state="UNAVAILABLE",
+        tone="bad",
+        part="cause",
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "master-missing/no-majority",
+        check_master,
+        "info",
+        "Fewer nodes are running than an election needs.",
+        explains=Symptom.NO_MASTER | Symptom.NO_MAJORITY | Symptom.CLIENT_EFFECT,
+        replaces=("split-service",),
+        state="UNAVAILABLE",
+        tone="bad",
+        part="effect",
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "master-missing/electing",
+        check_master,
+        "info",
+        "The master has failed or stepped down, and no successor is chosen yet.",
+        explains=Symptom.ABSENCE | Symptom.FAILURE | Symptom.DISAGREEMENT | Symptom.NO_MASTER,
+        replaces=("nodes-agree/node-left",),
+        state="UNAVAILABLE",
+        tone="bad",
+        part="cause",
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "master-missing",
+        check_master,
+        "info",
+        "The cluster currently has no master.",
+        explains=Symptom.NO_MASTER,
+        replaces=("client-effect/some-nodes-fail",),
+        state="DEGRADED",
+        tone="warn",
+        screen="members",
+        subcodes={
+            "unknown-to-some": "A master exists, but some nodes don't know it.",
+        },
+        part="effect",
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "writes-discarded/unproven",
+        check_discarded_writes,
+        "info",
+        "A former `majority` master discarded writes that it had not acknowledged.",
+        tone="warn",
+    ),
+    Rule(
+        "master-changed",
+        check_master,
+        "info",
+        "A different node has become the master.",
+        explains=Symptom.DISAGREEMENT | Symptom.MASTER_AGREED,
+        tone="warn",
+        screen="members",
+    ),
+    Rule(
+        "followers/count",
+        check_master,
+        "info",
+        "The finding gives the number of the new master's followers.",
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "master-missing/not-elected-yet",
+        check_master,
+        "info",
+        "No node is down, and no master has been observed yet.",
+        explains=Symptom.NO_MASTER | Symptom.CLIENT_EFFECT,
+        replaces=("few-answered",),
+        state="STARTING",
+        tone="plain",
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "writes-discarded/earlier",
+        check_earlier_discards,
+        "critical",
+        "A `failover` node has discarded writes to follow a master that lacked them. The nodes "
+        "report this until an operator accepts the loss.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES,
+        state="DATA LOSS",
+        outlasts_wait=True,
+    ),
+    Rule(
+        "master-queue",
+        check_master,
+        "info",
+        "Many requests are queued on the master.",
+        tone="warn",
+    ),
+    Rule(
+        "master-agreed",
+        check_master,
+        "info",
+        "The finding reports how many nodes follow the same master.",
+        screen="members",
+        subcodes={
+            "all": "All live nodes agree on the master.",
+            "some": "Only some live nodes agree on the master.",
+        },
+        kinds=Symptom.MASTER_AGREED,
+    ),
+)

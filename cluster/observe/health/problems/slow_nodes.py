@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.config import DEMO, MS, PROFILES, MembershipConfig
+from cluster.observe.health.rule import Rule
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.diagnoses import SLOW, compare_delay
 from cluster.observe.view.format import duration, joined
@@ -88,3 +89,32 @@ def reports_stalls(node: NodeView) -> bool:
 
 def timing_of(node: NodeView) -> MembershipConfig:
     return next((each for name, each in PROFILES.items() if name == node.profile), DEMO).membership
+
+
+RULES: Final = (
+    Rule(
+        "node-slow",
+        check_slow_nodes,
+        "info",
+        "A masterless node's delay is at least 50 ms, and four times that of its peers.",
+        subcodes={
+            "process": "The node's timers are late.",
+            "disk": "The node's commits are slow.",
+            "link": "The node's pings to all its peers are slow.",
+        },
+        state="DEGRADED",
+        tone="warn",
+        screen="node",
+        shown="always",
+    ),
+    Rule(
+        "node-slow/commits",
+        check_slow_commits,
+        "info",
+        "The commits of the listed nodes take at least 250 ms, although no node stands out.",
+        state="DEGRADED",
+        tone="warn",
+        allows_service=True,
+        shown="always",
+    ),
+)

@@ -7,8 +7,10 @@ from typing import Final
 
 from cluster.observe.health.absences import absences_text, known_absence, still_degraded_text
 from cluster.observe.health.incidents import suspicions_text
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.silent_nodes import peerless_node_finding
 from cluster.observe.health.statements import info_finding, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.holds import held_timers
@@ -221,3 +223,116 @@ def check_suspicions(assessment: Assessment) -> Iterator[Finding]:
     accused = [name for name, accusers in membership.suspicions.items() if accusers]
     if accused and not assessment.is_split and view.sample is None:
         yield info_finding("accusations", suspicions_text(view, membership), nodes=accused)
+
+
+RULES: Final = (
+    Rule(
+        "nodes-agree/node-removed",
+        check_membership,
+        "info",
+        "A dead node has been removed from the ring.",
+        replaces=("member-away/removed",),
+        state="DEGRADED",
+        tone="warn",
+        dashboard="news",
+        per_node=True,
+        part="cause",
+        kinds=Symptom.UNREADY | Symptom.PASSING_NEWS,
+    ),
+    Rule(
+        "views-differ/members-differ",
+        check_membership,
+        "warning",
+        "The member lists of some nodes differ from those of the majority.",
+        kinds=Symptom.DISAGREEMENT,
+    ),
+    Rule(
+        "views-differ/rings-differ",
+        check_rings,
+        "warning",
+        "The nodes use different rings.",
+        kinds=Symptom.DISAGREEMENT,
+    ),
+    Rule(
+        "views-agreeing",
+        check_membership,
+        "info",
+        "The finding reports how many nodes have the same view of the membership.",
+        replaces=("views-differ/members-differ",),
+        tone="warn",
+        screen="members",
+        kinds=Symptom.DISAGREEMENT,
+    ),
+    Rule(
+        "news-spreading",
+        check_membership,
+        "info",
+        "Some nodes have not yet learned about a membership change.",
+        is_fleeting=True,
+        screen="members",
+        kinds=Symptom.DISAGREEMENT,
+    ),
+    Rule(
+        "replicas-unchecked",
+        check_comparisons,
+        "info",
+        "A node has returned, and anti-entropy hasn't confirmed its replicas yet.",
+        explains=Symptom.RECOVERED,
+        state="RECOVERING",
+    ),
+    Rule(
+        "nodes-agree/node-left",
+        check_membership,
+        "info",
+        "A node has left the cluster recently.",
+        dashboard="news",
+        kinds=Symptom.UNREADY | Symptom.PASSING_NEWS,
+    ),
+    Rule(
+        "nodes-agree/node-started",
+        check_membership,
+        "info",
+        "A node has joined or restarted recently.",
+        dashboard="news",
+        kinds=Symptom.UNREADY | Symptom.PASSING_NEWS,
+    ),
+    Rule(
+        "nodes-agree",
+        check_membership,
+        "info",
+        "All live nodes agree on the membership.",
+        shown="if-alone",
+        screen="members",
+        kinds=Symptom.UNREADY | Symptom.PASSING_NEWS,
+    ),
+    Rule(
+        "lone-node",
+        check_membership,
+        "info",
+        "A node doesn't know any other node.",
+        subcodes={
+            "unconnected": "It is unknown whether the node ever had peers.",
+            "was-connected": "The node had a peer recently.",
+        },
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "tables-differ",
+        check_rings,
+        "info",
+        "Some nodes have a different table of hash slots than the other nodes.",
+        shown="always",
+        screen="ring",
+    ),
+    Rule(
+        "accusations",
+        check_suspicions,
+        "info",
+        "The finding lists which nodes suspect other nodes or consider them dead.",
+        is_fleeting=True,
+        shown="always",
+        per_node=True,
+        screen="members",
+        kinds=Symptom.ABSENCE,
+    ),
+)

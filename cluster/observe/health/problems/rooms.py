@@ -7,13 +7,16 @@ a problem are inspected individually, so ten thousand healthy rooms add almost n
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
 
 from cluster.analysis.incidents.model import latest_split_incident
 from cluster.config import TimeUs
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.coverage import is_serving
 from cluster.observe.state.incident_accounts import incident_accounts
@@ -299,3 +302,81 @@ def _down_rooms_finding(check: RoomsHealth) -> Finding:
     subcode = "overdue" if check.waited_us >= TOO_LONG_US else ""
     age = duration(check.waited_us)
     return info_finding("rooms-waiting", f"{subject} been down for {age}", subcode=subcode)
+
+
+_room_outage = partial(
+    Rule, check=check_room_service, severity="info", state="DEGRADED", tone="bad", shown="always"
+)
+
+RULES: Final = (
+    _room_outage(
+        "rooms-given-up",
+        description="Some rooms are stopped, because they crashed repeatedly or have diverged.",
+        screen="rooms",
+    ),
+    Rule(
+        "rooms-run-twice/split",
+        check_room_service,
+        "info",
+        "The rooms run on both sides of a split.",
+        tone="warn",
+        dashboard="background",
+    ),
+    _room_outage(
+        "rooms-run-twice",
+        description="Some rooms run on two nodes at once, usually during a network split.",
+        screen="rooms",
+        is_expected=lambda assessment: is_merging_after_heal(assessment.view, assessment.now),
+        subcodes={
+            "one": "One room runs twice, although the network isn't split.",
+            "several": "Several rooms run twice, although the network isn't split.",
+        },
+    ),
+    _room_outage(
+        "rooms-waiting/overdue",
+        description="The rooms have been down for longer than a recovery takes.",
+    ),
+    Rule(
+        "rooms-waiting",
+        check_room_service,
+        "info",
+        "Some rooms are down and have not restarted yet.",
+        tone="warn",
+        allows_service=True,
+        screen="rooms",
+        dashboard="background",
+    ),
+    Rule(
+        "rooms-recovering",
+        check_room_service,
+        "info",
+        "The rooms of a failed node are restarting on other nodes.",
+        tone="warn",
+        allows_service=True,
+        shown="always",
+        screen="rooms",
+        subcodes={
+            "none-running": "None of the rooms has restarted yet.",
+            "some-running": "Some of the rooms have restarted.",
+        },
+        dashboard="background",
+    ),
+    Rule(
+        "rooms-recovered",
+        check_room_service,
+        "info",
+        "The rooms of a failed node have restarted on other nodes.",
+        dashboard="omitted",
+        shown="always",
+        screen="rooms",
+    ),
+    Rule(
+        "rooms-well",
+        check_room_service,
+        "info",
+        "All rooms are running.",
+        dashboard="omitted",
+        screen="rooms",
+        kinds=Symptom.ROOMS_WELL,
+    ),
+)

@@ -7,10 +7,13 @@ so it leaves the node unverified.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.certificates import expired_certificates, expiring_certificates
 from cluster.observe.view.certificates import expired_finding, expiring_caveat
@@ -33,3 +36,15 @@ def check_certificates(assessment: Assessment) -> Iterator[Finding]:
 
 def _kind(certificates: Sequence[ObservedCertificate]) -> str:
     return "CA" if all(each.is_ca_expiring_first for each in certificates) else "TLS"
+
+
+RULES: Final = (
+    Rule(
+        "certificate-expired/http-api",
+        check_certificates,
+        "critical",
+        "The certificate of a masterless node's HTTP API, or of its CA, has expired.",
+        explains=Symptom.UNREAD_NODE,
+        part="cause",
+    ),
+)

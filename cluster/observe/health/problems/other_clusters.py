@@ -7,7 +7,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.view.format import capitalized, joined, with_verb
 from cluster.observe.view.model import NodeView
@@ -140,3 +142,43 @@ def _founded_twice(separation: _Separation) -> Finding:
         next_step=f"keep all data directories, and choose a history as {_MANUAL} describes",
         short_step="keep all data directories",
     )
+
+
+RULES: Final = (
+    Rule(
+        "other-cluster",
+        check_other_clusters,
+        "critical",
+        "Two clusters expect to have the same members, and each lacks the other's writes.",
+        explains=Symptom.ABSENCE
+        | Symptom.DISAGREEMENT
+        | Symptom.STARTUP
+        | Symptom.REPLICA_COUNT
+        | Symptom.RATES
+        | Symptom.CLIENT_EFFECT,
+        replaces=("data-lost/new-cluster", "data-lost/empty-side"),
+        subcodes={
+            "same-members": "A node of one cluster lists a node of the other cluster as a member, "
+            "by its name and address. The clusters don't merge until an operator requests it.",
+            "founded-twice": "The first founders of a `majority` cluster lost their data and "
+            "founded it again. Another node still has the earlier data.",
+        },
+        state="DATA AT RISK",
+        keeps_summary=True,
+    ),
+    Rule(
+        "other-cluster/seed",
+        check_other_clusters,
+        "warning",
+        "The `--join` option of a node lists the address of a node in another cluster.",
+        keeps_summary=True,
+        outlasts_wait=True,
+    ),
+    Rule(
+        "other-cluster/former-seed",
+        check_other_clusters,
+        "info",
+        "As for `seed`, but the node of the other cluster has the address of a former member.",
+        shown="always",
+    ),
+)

@@ -11,8 +11,10 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from cluster.config import SECOND
-from cluster.observe.health.checks.slow_nodes import STALL_CAUSES
+from cluster.observe.health.problems.slow_nodes import STALL_CAUSES
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.coverage import has_left
 from cluster.observe.state.incident_accounts import incident_accounts
@@ -176,3 +178,74 @@ def check_earlier_instability(assessment: Assessment) -> Iterator[Finding]:
             text = f"{subject} for at least {length}, until {age} ago"
             short = f"{subject} until {age} ago"
             yield info_finding("unstable", text, short, subcode="earlier", nodes=period.nodes)
+
+
+RULES: Final = (
+    Rule(
+        "contact-unstable",
+        check_stability,
+        "info",
+        "Masterless nodes keep losing contact. The notice ends after 30 to 90 s of calm.",
+        subcodes={
+            "crashes": "The listed nodes keep restarting.",
+            "pauses": "The processes of the listed nodes keep pausing.",
+            "node": "Nearly all missed probes involve one node.",
+            "group": "Nearly all missed probes involve one of the listed nodes, which are a minority.",
+            "link": "Nearly all missed probes are between two nodes.",
+            "network": "No node and no minority explains the missed probes.",
+        },
+        absorbs=Symptom.ABSENCE
+        | Symptom.FAILURE
+        | Symptom.DISAGREEMENT
+        | Symptom.MASTER_AGREED
+        | Symptom.ALL_AVAILABLE
+        | Symptom.RATES
+        | Symptom.RECOVERED
+        | Symptom.PASSING_NEWS,
+        state="DEGRADED",
+        tone="warn",
+        allows_service=True,
+        part="cause",
+        screen="members",
+        shown="always",
+        dashboard="short",
+        explains_suspicions=True,
+    ),
+    Rule(
+        "unstable",
+        check_repeated_failures,
+        "info",
+        "The cluster is serving, but it has failed repeatedly.",
+        subcodes={"failures": "A node has failed at least three times in five minutes."},
+        state="DEGRADED",
+        tone="warn",
+        shown="always",
+    ),
+    Rule(
+        "unstable/elections",
+        check_repeated_elections,
+        "info",
+        "The leader of a quorum, range or queue has changed at least four times in five minutes.",
+        state="DEGRADED",
+        tone="warn",
+        shown="always",
+    ),
+    Rule(
+        "unstable/restarts",
+        check_repeated_restarts,
+        "info",
+        "The peers of a masterless node have seen it restart at least three times in five minutes. "
+        "The notice ends five minutes after the last restart, or when the node leaves.",
+        shown="always",
+        dashboard="news",
+        is_expected=lambda _: True,
+    ),
+    Rule(
+        "unstable/earlier",
+        check_earlier_instability,
+        "info",
+        "Masterless nodes kept losing contact until at most five minutes ago.",
+        shown="always",
+        dashboard="news",
+    ),
+)

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import chain
+from typing import Final
 
 from cluster.observe.health.incidents import one_way_cuts_text
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, info_finding, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.liveness import has_exited
 from cluster.observe.state.sides import links_cut_both_ways, links_cut_one_way
@@ -97,3 +100,30 @@ def _undetected_fault_findings(assessment: Assessment) -> Iterator[Finding]:
         short = fault_text(fault.kind, fault.subject, fault.peers)
     text = f"{short} ({duration(assessment.now - fault.at)})"
     yield info_finding("links-cut", text, short, subcode=fault.kind)
+
+
+RULES: Final = (
+    Rule(
+        "links-cut",
+        check_links,
+        "info",
+        "A network fault is active.",
+        explains=Symptom.DISAGREEMENT | Symptom.RECOVERED,
+        replaces=("false-alarm", "member-away/suspect", "accusations"),
+        tone="warn",
+        state="DEGRADED",
+        part="cause",
+        screen="members",
+        subcodes={
+            "partition": "The network is split.",
+            "isolate": "A node is isolated.",
+            "cut": "A link is cut in both directions.",
+            "one-way": "A link drops packets in one direction only.",
+            "loss": "Packets are being dropped.",
+            "delay": "Packets are being delayed.",
+        },
+        dashboard="short",
+        explains_suspicions=True,
+        subcode_kinds={"loss": Symptom.PASSING_NEWS},
+    ),
+)

@@ -7,7 +7,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.requirements import replicas_in_state
 from cluster.observe.view.format import with_verb
@@ -83,3 +85,45 @@ def check_caveats(assessment: Assessment) -> Iterator[Finding]:
     for caveat in evidence.caveats:
         if caveat.kind not in ("assumption", "stop-risk"):
             yield info_finding("caveat", caveat.text, subcode=caveat.kind, nodes=caveat.nodes)
+
+
+RULES: Final = (
+    Rule(
+        "data-diverges/replica-diverged",
+        check_replica_states,
+        "critical",
+        "A replica of an external system has different data than its peers at the same position.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES,
+        state="DATA AT RISK",
+    ),
+    Rule(
+        "copies-missing/replica-behind",
+        check_replica_states,
+        "warning",
+        "A running replica of an external system lacks writes that it should have by now.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES,
+    ),
+    Rule(
+        "replica-recovering",
+        check_replica_states,
+        "info",
+        "A replica of an external system is catching up, is waiting for a sync or is an unsynchronized mirror, and doesn't count as a copy yet.",
+        subcodes={"replica-idle": "Nothing is known to be copying the missing data."},
+        explains=Symptom.ALL_AVAILABLE,
+        state="RECOVERING",
+        tone="warn",
+        allows_service=True,
+        shown="always",
+    ),
+    Rule(
+        "caveat",
+        check_caveats,
+        "info",
+        "The configuration has a risk, but nothing has failed.",
+        shown="if-alone",
+        subcodes={
+            "no-persistence": "The listed nodes keep some data only in memory, so `--without` rejects their stop.",
+            "certificate-expiring": "A certificate of the listed nodes expires soon.",
+        },
+    ),
+)

@@ -7,6 +7,7 @@ from the fault injector. Without that report, a node is only silent.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -15,7 +16,9 @@ from cluster.analysis.incidents.log import open_network_incident
 from cluster.analysis.incidents.model import Incident
 from cluster.observe.health.absences import absences_text, down_or_unreachable
 from cluster.observe.health.incidents import has_failed_again, incident_findings
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import drop_none, info_finding, pending_hints_finding
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.incident_accounts import incident_accounts, unresolved_incidents
 from cluster.observe.state.nodes.agreement import RECENT_REPORT_US, MemberViews
@@ -265,3 +268,218 @@ def _rejoin_text(now: int, incident: Incident) -> str:
     if now - rejoined_at < 1_000:
         return f"{incident.subject} has just rejoined"
     return f"{incident.subject} rejoined {duration(now - rejoined_at)} ago"
+
+
+_FAILURE_CAUSES: Final = {
+    "killed": "An injected fault killed the node.",
+    "stopped": "A signal stopped the node, which remains a member.",
+    "paused": "An injected fault paused the node.",
+    "isolated": "An injected fault isolated the node.",
+    "unreachable": "Another injected network fault made the node unreachable.",
+    "connection-refused": "The node refuses connections.",
+    "process-exited": "The node's process has exited.",
+    "silent": "The node has stopped responding for an unknown reason.",
+    "found-silent": "The node doesn't respond, and the time of its failure is unknown.",
+}
+
+_incident = partial(
+    Rule, check=check_failures, severity="info", explains=Symptom.ABSENCE | Symptom.DISAGREEMENT
+)
+_failure = partial(_incident, state="DEGRADED", dashboard="short", part="cause")
+_return = partial(
+    _incident,
+    state="RECOVERING",
+    tone="warn",
+    part="cause",
+    dashboard="short",
+    kinds=Symptom.PASSING_NEWS,
+)
+
+RULES: Final = (
+    _failure(
+        "several-failed",
+        description="Several nodes are down at the same time.",
+        tone="bad",
+        per_node=True,
+        screen="recovery",
+        subcodes={
+            "away": "At least one of the nodes has not returned.",
+        },
+        kinds=Symptom.FAILURE,
+    ),
+    _failure(
+        "node-failed",
+        description="A node has failed. The finding gives the cause if it is known.",
+        tone="warn",
+        per_node=True,
+        subcodes=_FAILURE_CAUSES,
+        screen="recovery",
+        kinds=Symptom.FAILURE,
+    ),
+    _failure(
+        "node-dead",
+        description="A node has been declared dead by its peers, or has announced its stop.",
+        tone="bad",
+        per_node=True,
+        subcodes=_FAILURE_CAUSES,
+        screen="recovery",
+        kinds=Symptom.FAILURE,
+    ),
+    _failure(
+        "node-gone-again",
+        description="A node has failed again before its previous recovery was complete.",
+        tone="bad",
+        screen="recovery",
+        kinds=Symptom.PASSING_NEWS,
+    ),
+    _failure(
+        "node-removed",
+        description="A dead node has been removed from the ring.",
+        tone="warn",
+        explains=Symptom.ABSENCE | Symptom.DISAGREEMENT,
+        replaces=("nodes-agree/node-removed",),
+        screen="recovery",
+        subcodes={
+            "rebuilding": "Other nodes are taking over the node's partitions.",
+            "rebuilt": "Other nodes have taken over the node's partitions.",
+        },
+    ),
+    _return(
+        "several-failed/all-back",
+        description="All the nodes have returned and are catching up.",
+    ),
+    _return(
+        "node-returning",
+        description="A node is rejoining the cluster, but some peers don't yet consider it alive.",
+        screen="recovery",
+        subcodes={
+            "answers-again": "A node that was never declared dead is responding again.",
+            "rejoining": "A node that was dead or has restarted is rejoining.",
+            "merging": "The sides of a split are merging their member lists and their data.",
+        },
+    ),
+    _return(
+        "node-back",
+        description="A node has rejoined the cluster and is catching up.",
+        screen="recovery",
+    ),
+    Rule(
+        "failure-detection",
+        check_failures,
+        "info",
+        "The finding reports how many peers have noticed that a node failed or returned.",
+        is_fleeting=True,
+        shown="after-subject",
+        screen="members",
+        subcodes={
+            "unnoticed": "No peer suspects the node yet.",
+            "suspected-by-some": "Some peers suspect the node.",
+            "suspected-by-all": "All peers suspect the node.",
+            "dead-for-some": "Some peers have not learned yet that the node is dead.",
+            "marked-dead": "Some peers consider a node dead that is running or had returned.",
+            "alive-again": "Some peers consider the node alive again.",
+            "process-exited": "The node's process has exited again.",
+            "seen-by-some": "Some peers have not learned yet that the node has returned.",
+        },
+        kinds=Symptom.PASSING_NEWS,
+    ),
+    Rule(
+        "node-replaced",
+        check_failures,
+        "info",
+        "A replica has taken over the hash slots of a failed master.",
+        shown="after-subject",
+        per_node=True,
+        screen="recovery",
+    ),
+    Rule(
+        "recovery-progress",
+        check_failures,
+        "info",
+        "The finding describes the current stage of a recovery, or a repair that is due.",
+        is_fleeting=True,
+        shown="after-subject",
+        screen="recovery",
+        subcodes={
+            "rebuilt": "The replicas of a removed node have been rebuilt.",
+            "gossip": "Some nodes have not learned the node's new state yet.",
+            "hints-stored": "Other nodes store hints until the node returns.",
+            "hints-delivered": "Hints are being delivered to the node.",
+            "ring-removal": "Some nodes have not removed the node from their rings yet.",
+            "same-ring": "The nodes don't use the same ring yet.",
+            "same-members": "The nodes don't have the same member list yet.",
+            "transfers": "Partitions are being transferred.",
+            "reports": "The recovery can't be confirmed until the nodes report again.",
+            "tree-comparison": "The replicas have not compared their Merkle trees yet.",
+            "tree-repair": "Anti-entropy is repairing replicas that differ.",
+            "election": "No master has been elected yet.",
+            "routing": "Some nodes don't route clients to the new master yet.",
+            "first-report": "The node's new process has not reported yet.",
+            "reconnection": "The other nodes can't reach the running node yet.",
+            "response": "The running node has not responded yet.",
+            "restart": "The recovery needs a node to be restarted.",
+            "resume": "The recovery needs a paused node to be resumed.",
+            "heal": "The recovery needs the network to be repaired.",
+        },
+        kinds=Symptom.PASSING_NEWS,
+    ),
+    Rule(
+        "nodes-answering",
+        check_failures,
+        "info",
+        "The finding reports how many nodes are reachable.",
+        explains=Symptom.UNREAD_NODE | Symptom.DISAGREEMENT | Symptom.REPLICA_COUNT | Symptom.RATES,
+        tone="warn",
+        screen="members",
+    ),
+    Rule(
+        "node-recovered",
+        check_failures,
+        "info",
+        "A node has rejoined the cluster, and its recovery is complete.",
+        explains=Symptom.MASTER_AGREED,
+        dashboard="news",
+        screen="recovery",
+        subcodes={
+            "audited": "The workload has since read back its acknowledged writes.",
+            "unaudited": "No audit has confirmed the acknowledged writes yet.",
+        },
+        kinds=Symptom.RECOVERED,
+    ),
+    Rule(
+        "node-gone-again/interrupted",
+        check_failures,
+        "info",
+        "The second failure has ended the first incident.",
+        kinds=Symptom.PASSING_NEWS,
+    ),
+    Rule(
+        "false-alarm",
+        check_failures,
+        "info",
+        "A node was suspected, but it responded before it was declared dead.",
+        explains=Symptom.MASTER_AGREED,
+        dashboard="news",
+        screen="recovery",
+        subcodes={
+            "refuted": "The node refuted the suspicion.",
+            "unnoticed": "No peer noticed the interruption.",
+        },
+        kinds=Symptom.PASSING_NEWS,
+    ),
+    Rule(
+        "hints-waiting",
+        check_failures,
+        "info",
+        "Fallback nodes store hints that have not been delivered yet.",
+        screen="recovery",
+    ),
+    Rule(
+        "still-gone",
+        None,
+        "info",
+        "Nodes that failed earlier are still down.",
+        screen="recovery",
+        per_node=True,
+    ),
+)

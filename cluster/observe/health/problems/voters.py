@@ -7,10 +7,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from functools import partial
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, drop_none, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.coverage import has_left, is_serving
 from cluster.observe.state.masters import leaders
@@ -318,3 +321,52 @@ def _founders_with_verb(names: tuple[NodeId, ...], singular: str, plural: str) -
 
 def _voter_count_text(electorate: _Electorate) -> str:
     return f"Only {electorate.voter_count} of {len(electorate.founders)} founders can vote"
+
+
+_voter_risk = partial(Rule, check=check_voters, severity="warning")
+
+RULES: Final = (
+    Rule(
+        "queries-refused/corrupt-records",
+        check_corrupt_records,
+        "critical",
+        "A master rejects requests for some keys, because its own record is corrupt (`failover`), "
+        "or because too few voters have an intact record (`majority`).",
+        explains=Symptom.REPLICA_COUNT,
+        state="DATA AT RISK",
+    ),
+    _voter_risk(
+        "copies-missing/founder-missing",
+        description="A node that is listed in `--founders` has not joined the cluster.",
+    ),
+    _voter_risk(
+        "copies-missing/founder-without-vote",
+        description="A founder must finish copying the master's data before it can vote.",
+    ),
+    _voter_risk(
+        "no-spare/founder-missing",
+        description="A node that is listed in `--founders` has not joined, and the cluster needs all other "
+        "voters.",
+    ),
+    _voter_risk(
+        "no-spare/founder-without-vote",
+        description="A founder can't vote until it has copied the master's data, and the cluster needs all "
+        "other voters.",
+    ),
+    Rule(
+        "founder-left",
+        check_departed_voters,
+        "warning",
+        "A founder of a `majority` cluster has left. It counts as a failed voter until you start it "
+        "again.",
+        replaces=("nodes-agree/node-left", "replica-layout/majority"),
+        state="DEGRADED",
+        tone="warn",
+        screen="members",
+        part="cause",
+    ),
+    _voter_risk(
+        "views-differ/founders-differ",
+        description="A node was started with different founders or a different architecture.",
+    ),
+)

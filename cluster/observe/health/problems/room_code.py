@@ -8,7 +8,9 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, drop_none, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.view.format import counted, joined, singular_or_plural, with_verb
 from cluster.observe.wording.commands import any_address, own_command
@@ -194,3 +196,63 @@ def _format_example_names(names: list[str], total: int) -> str:
     shown = names[:ROOMS_NAMED_MAX]
     text = ", ".join(f"`{escape_unprintable(name)}`" for name in shown)
     return f"{text} and {total - len(shown):,} more" if total > len(shown) else text
+
+
+RULES: Final = (
+    Rule(
+        "application-stopped/room-worker-fails",
+        check_room_code,
+        "critical",
+        "A node can't start the worker process that runs user-defined rooms.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES | Symptom.ROOMS_WELL,
+    ),
+    Rule(
+        "application-stopped/room-kind-missing",
+        check_room_code,
+        "critical",
+        "Some rooms reject every call, because their node doesn't define their room type.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES | Symptom.ROOMS_WELL,
+        replaces=("rooms-given-up",),
+        outlasts_wait=True,
+    ),
+    Rule(
+        "application-stopped/room-diverged",
+        check_room_code,
+        "critical",
+        "A room is stopped, because it has several states that can't be merged.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES | Symptom.ROOMS_WELL,
+        replaces=("rooms-given-up",),
+        outlasts_wait=True,
+    ),
+    Rule(
+        "application-stopped/room-quarantined",
+        check_room_code,
+        "critical",
+        "A room is quarantined because its code failed repeatedly.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES | Symptom.ROOMS_WELL,
+        replaces=("rooms-given-up",),
+        outlasts_wait=True,
+    ),
+    Rule(
+        "views-differ/rooms-file-missing",
+        check_room_code,
+        "warning",
+        "A node has no `--rooms` file, although other nodes have one.",
+        outlasts_wait=True,
+    ),
+    Rule(
+        "views-differ/rooms-file-differs",
+        check_room_code,
+        "warning",
+        "A node's `--rooms` file differs from the file that most nodes use.",
+        outlasts_wait=True,
+    ),
+    Rule(
+        "application-stopped/room-lacks-majority",
+        check_room_code,
+        "warning",
+        "Some rooms without `merge` reject calls, because most of their replicas are unavailable.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES | Symptom.ROOMS_WELL,
+        replaces=("rooms-waiting",),
+    ),
+)

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from cluster.client.failure_table import member_step
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.view.format import joined, with_verb
 from cluster.observe.wording.finding_text import uncapitalize
@@ -28,3 +32,19 @@ def check_versions(assessment: Assessment) -> list[Finding]:
         short_step=f"upgrade {joined(names, SHORT_NAMES_MAX)}",
     )
     return [alarm]
+
+
+RULES: Final = (
+    Rule(
+        "views-differ/old-version",
+        check_versions,
+        "critical",
+        "The members refuse the listed nodes, whose version is too old for a rolling upgrade.",
+        explains=Symptom.ABSENCE
+        | Symptom.FAILURE
+        | Symptom.DISAGREEMENT
+        | Symptom.ALL_AVAILABLE
+        | Symptom.RATES,
+        keeps_summary=True,
+    ),
+)

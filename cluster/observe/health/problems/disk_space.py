@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
+from cluster.observe.health.rule import Rule
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.coverage import refuses_writes
 from cluster.observe.view.format import format_bytes, joined
@@ -33,3 +35,17 @@ def check_disk_space(assessment: Assessment) -> Iterator[Finding]:
         summary=f"{impact}: {cause}",
         short=impact,
     )
+
+
+RULES: Final = (
+    Rule(
+        "disk-low",
+        check_disk_space,
+        "info",
+        "A masterless node's free and reusable disk space is under 100 MB, or under a tenth of its data's size.",
+        tone="warn",
+        allows_service=True,
+        screen="node",
+        shown="always",
+    ),
+)

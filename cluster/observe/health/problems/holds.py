@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.config import HeldTimer
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.holds import held_timers
@@ -26,3 +27,15 @@ def check_holds(assessment: Assessment) -> Iterator[Finding]:
     if names and is_inspected(assessment.view):
         text = f"The demo holds timers until its user continues ({', '.join(names)})"
         yield info_finding("timers-held", text, f"The demo holds {names[0]}")
+
+
+RULES: Final = (
+    Rule(
+        "timers-held",
+        check_holds,
+        "info",
+        "A demo holds some of the nodes' timers until its user continues.",
+        shown="always",
+        allows_service=True,
+    ),
+)

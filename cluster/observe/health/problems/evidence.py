@@ -7,11 +7,14 @@ every member was read, no check was skipped, and every requirement is met.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from cluster.analysis.percentages import format_percent
 from cluster.client.failure_table import has_responded
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import drop_none, info_finding
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import JOIN_US, Assessment
 from cluster.observe.state.data.client_writes import read_back_result
 from cluster.observe.state.masters import architecture_of
@@ -275,3 +278,72 @@ def shared_host_finding(view: ClusterView, evidence: Evidence) -> Finding | None
         text += f", and the cluster also depends on {joined(others)}"
     nodes = [name for risk in risks for name in risk.nodes]
     return info_finding("shared-host", text, nodes=nodes)
+
+
+_service = partial(
+    Rule,
+    check=None,
+    severity="info",
+    part="service",
+    shortest="The cluster is serving",
+    kinds=Symptom.PASSING_NEWS,
+)
+
+RULES: Final = (
+    Rule(
+        "too-few-owners/requirement-unmet",
+        None,
+        "critical",
+        "A range, queue or quorum of an external system has too few usable nodes.",
+        explains=Symptom.REPLICA_COUNT,
+        state="UNAVAILABLE",
+    ),
+    Rule(
+        "check-skipped",
+        None,
+        "info",
+        "A health check couldn't be performed, so the cluster might have a problem that isn't "
+        "reported.",
+        state="UNVERIFIED",
+        tone="warn",
+        shown="always",
+    ),
+    Rule(
+        "check-skipped/writes-unread",
+        None,
+        "info",
+        "The workload of `mix` hasn't read its acknowledged writes back since the latest fault.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES | Symptom.RECOVERED,
+        state="UNVERIFIED",
+        tone="warn",
+        shown="always",
+    ),
+    _service("nodes-serve/tolerant", description="Any one node can fail.", dashboard="short"),
+    _service(
+        "nodes-serve",
+        description="The cluster is verified and serves its clients. `nodes` lists its single points of "
+        "failure.",
+        screen="members",
+        subcodes={
+            "single-points": "The failure of one of the listed nodes would break something.",
+            "operations": "A drain, a transfer or another operation is in progress.",
+            "no-service": "The nodes are running, but masterless doesn't know what they serve.",
+        },
+    ),
+    Rule(
+        "no-failure-margin",
+        None,
+        "info",
+        "The failure of any one of the listed nodes would make something fail.",
+        screen="ring",
+        is_fleeting=True,
+    ),
+    Rule(
+        "shared-host",
+        None,
+        "info",
+        "The nodes span several hosts, but the failure of one host would make something fail.",
+        shown="always",
+        screen="ring",
+    ),
+)

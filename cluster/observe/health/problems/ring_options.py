@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.ring_options import nodes_by_ring_options, prevailing_options
 from cluster.observe.view.format import joined, with_verb
@@ -60,3 +63,22 @@ def _advice(wrong: list[NodeView], peer: NodeView | None, needed: str) -> tuple[
         short_step = f"copy the keys that were written through {joined(names)}"
         step = f"{short_step}, because the master can discard them. If the node rejects the reads, ?here=full returns its copy as JSON with base64 values. Then {step}"
     return step, short_step
+
+
+RULES: Final = (
+    Rule(
+        "views-differ/ring-options-differ",
+        check_ring_options,
+        "critical",
+        "The listed nodes use another `--replicas`, `--architecture` or first founder than their peers.",
+        explains=Symptom.DISAGREEMENT
+        | Symptom.STARTUP
+        | Symptom.NO_MASTER
+        | Symptom.NO_MAJORITY
+        | Symptom.MASTER_AGREED
+        | Symptom.REPLICA_COUNT
+        | Symptom.RATES,
+        replaces=("master-missing",),
+        keeps_summary=True,
+    ),
+)

@@ -6,11 +6,13 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Final
 
-from cluster.observe.health.checks.clients import client_effect
-from cluster.observe.health.checks.masters import term_suffix
 from cluster.observe.health.incidents import split_sides_text
+from cluster.observe.health.problems.clients import client_effect
+from cluster.observe.health.problems.masters import term_suffix
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
 from cluster.observe.health.statements import info_finding, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment, Side
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.agreement import MemberViews, NodeGroups, member_agreement
@@ -208,3 +210,163 @@ def check_split_remedies(assessment: Assessment) -> Iterator[Finding]:
     for finding in diverged_data_findings(view):
         text = f"{capitalized(JOIN_DATA)}: {finding.detail}"
         yield info_finding("remedy", text, subcode="join-data", nodes=finding.nodes)
+
+
+RULES: Final = (
+    Rule(
+        "split/secrets-differ",
+        check_split,
+        "critical",
+        "Some nodes have a different cluster secret.",
+        explains=Symptom.ABSENCE
+        | Symptom.FAILURE
+        | Symptom.DISAGREEMENT
+        | Symptom.STARTUP
+        | Symptom.NO_MASTER
+        | Symptom.REPLICA_COUNT,
+        replaces=("master-missing", "node-returning"),
+        state="NETWORK SPLIT",
+    ),
+    Rule(
+        "split/minority",
+        check_split,
+        "critical",
+        "The listed nodes can't reach the largest side.",
+        state="NETWORK SPLIT",
+    ),
+    Rule(
+        "split/even",
+        check_split,
+        "critical",
+        "The two largest sides have the same size.",
+        state="NETWORK SPLIT",
+    ),
+    Rule(
+        "split-service/none-serves",
+        check_split,
+        "info",
+        "No side can serve requests.",
+        explains=Symptom.NO_MASTER | Symptom.NO_MAJORITY,
+        replaces=("master-missing/electing",),
+        tone="bad",
+        part="effect",
+    ),
+    Rule(
+        "split-service",
+        check_split,
+        "info",
+        "The finding reports which sides of a network split can accept writes.",
+        dashboard="short",
+        explains=Symptom.NO_MASTER,
+        replaces=("master-missing/unknown-to-some",),
+        tone="bad",
+        shown="always",
+        screen="members",
+        subcodes={
+            "no-quorum": "The listed nodes can't reach the default write quorum.",
+            "no-majority": "The listed nodes can't reach a majority of the voters.",
+            "no-master": "The listed nodes have not chosen a master yet.",
+            "workers-unreachable": "The master of a `primary` cluster can't reach all its workers.",
+            "master-unreachable": "The listed nodes can't reach the fixed master.",
+        },
+        part="effect",
+    ),
+    Rule(
+        "master-leads",
+        check_split,
+        "info",
+        "The finding names a master and its followers.",
+        screen="members",
+    ),
+    Rule(
+        "split-sides",
+        check_split,
+        "info",
+        "The network is split, and the finding lists the nodes on each side.",
+        explains=Symptom.ABSENCE | Symptom.DISAGREEMENT | Symptom.REPLICA_COUNT,
+        replaces=("split/minority", "split/even"),
+        state="NETWORK SPLIT",
+        tone="bad",
+        dashboard="short",
+        screen="members",
+        part="cause",
+        shortest="The network is split",
+    ),
+    Rule(
+        "several-failed/cut-off",
+        check_split,
+        "info",
+        "An injected fault has split the network, and the sides have not declared each other dead"
+        " yet.",
+        explains=Symptom.ABSENCE | Symptom.DISAGREEMENT,
+        replaces=("split/minority", "split/even", "replica-layout"),
+        state="NETWORK SPLIT",
+        tone="bad",
+        dashboard="short",
+        part="cause",
+    ),
+    Rule(
+        "several-failed/split",
+        check_split,
+        "info",
+        "Groups of running nodes suspect each other, because of a split or a slow link.",
+        explains=Symptom.ABSENCE | Symptom.DISAGREEMENT,
+        replaces=("replica-layout",),
+        state="DEGRADED",
+        tone="bad",
+        dashboard="short",
+        part="cause",
+    ),
+    Rule(
+        "split-service/all-write",
+        check_split,
+        "info",
+        "Every side accepts writes.",
+        part="effect",
+        explains=Symptom.SERVED | Symptom.READS_IMPAIRED,
+    ),
+    Rule(
+        "secrets-differ",
+        check_split,
+        "info",
+        "Two nodes have different cluster secrets.",
+        explains=Symptom.STARTUP | Symptom.REPLICA_COUNT,
+        replaces=("lone-node",),
+        tone="warn",
+        shown="always",
+    ),
+    Rule(
+        "unconnected/no-peers",
+        check_split,
+        "critical",
+        "Several nodes respond, but none of them lists a peer.",
+        explains=Symptom.DISAGREEMENT | Symptom.STARTUP,
+        tone="warn",
+    ),
+    Rule(
+        "split-service/partial-reads",
+        check_split,
+        "info",
+        "The listed nodes accept writes, but can't read the earlier data of some partitions.",
+        shown="always",
+    ),
+    Rule(
+        "no-arbiter",
+        check_split,
+        "info",
+        "The network is split, and the architecture has no master that would choose a side.",
+        dashboard="omitted",
+    ),
+    Rule(
+        "remedy",
+        check_split_remedies,
+        "info",
+        "The finding suggests a step that an operator can take.",
+        shown="always",
+        subcodes={
+            "join-nodes": "The step reconnects the sides of a split.",
+            "join-data": "The step merges databases that have diverged.",
+        },
+        repeats_step_of="data-diverges",
+    ),
+)

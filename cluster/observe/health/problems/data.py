@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from itertools import chain
 from typing import Final
 
 from cluster.analysis.percentages import format_percent
-from cluster.observe.health.checks.clients import client_effect
+from cluster.observe.health.problems.clients import client_effect
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.client_writes import write_findings
 from cluster.observe.state.data.losses import (
@@ -368,3 +371,186 @@ def _check_named_rings(assessment: Assessment) -> Iterator[Finding]:
     impact = f"{format_percent(state.critical.fraction)} of {ring_title(ring)} has no {missing}"
     nodes = sorted_nodes(state.down)
     yield Finding("too-few-owners", impact, nodes=nodes, subcode="below-quorum", rings=ring.names)
+
+
+_outage = partial(
+    Rule,
+    check=check_availability,
+    severity="critical",
+    explains=Symptom.REPLICA_COUNT
+    | Symptom.SERVED
+    | Symptom.READS_IMPAIRED
+    | Symptom.FAILING_REQUESTS,
+    state="UNAVAILABLE",
+    part="effect",
+)
+
+RULES: Final = (
+    Rule(
+        "data-lost/writes-lost",
+        check_client_writes,
+        "critical",
+        "The workload of `mix` can't find some acknowledged writes on any node.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES | Symptom.RECOVERED,
+        state="DATA LOSS",
+        needs_reports=False,
+    ),
+    Rule(
+        "data-lost/all-disks",
+        check_emptied_nodes,
+        "critical",
+        "Every node that stored data has lost it. Only a dashboard or `--watch` that saw the "
+        "earlier data can report this.",
+        explains=Symptom.REPLICA_COUNT | Symptom.RATES | Symptom.RECOVERED,
+        replaces=("too-few-owners",),
+        state="DATA LOSS",
+    ),
+    Rule(
+        "data-lost/audit-failed",
+        check_write_audit,
+        "critical",
+        "The demo's workload can't read some acknowledged writes.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES,
+        state="DATA LOSS",
+        needs_reports=False,
+    ),
+    Rule(
+        "data-lost/replicas-lost",
+        check_lost_partitions,
+        "critical",
+        "Some partitions started empty, and the disks that had their data were replaced or "
+        "forgotten.",
+        explains=Symptom.REPLICA_COUNT | Symptom.RATES,
+        replaces=("data-lost/new-disks",),
+        state="DATA LOSS",
+    ),
+    Rule(
+        "data-lost/own-writes",
+        check_own_writes,
+        "critical",
+        "No disk has an acknowledged write that the user made in a demo, a simulation or a talk.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES | Symptom.RECOVERED,
+        state="DATA LOSS",
+        needs_reports=False,
+    ),
+    Rule(
+        "data-lost/new-cluster",
+        check_new_cluster,
+        "critical",
+        "Some nodes restarted with empty data directories, and formed a new cluster without the "
+        "members that still have data.",
+        explains=Symptom.DISAGREEMENT
+        | Symptom.STARTUP
+        | Symptom.REPLICA_COUNT
+        | Symptom.RATES
+        | Symptom.CLIENT_EFFECT,
+        replaces=("data-lost/empty-side",),
+        state="DATA AT RISK",
+    ),
+    Rule(
+        "data-lost/empty-side",
+        check_emptied_nodes,
+        "critical",
+        "Some nodes were seen to restart with empty data directories. They accept writes, but "
+        "can't reach any node that has the earlier data.",
+        explains=Symptom.REPLICA_COUNT | Symptom.RATES | Symptom.RECOVERED,
+        state="DATA AT RISK",
+    ),
+    Rule(
+        "data-lost/new-disks",
+        check_new_disks,
+        "critical",
+        "So many nodes restarted with empty data directories that acknowledged writes might be "
+        "lost.",
+        explains=Symptom.REPLICA_COUNT | Symptom.RATES,
+        state="DATA AT RISK",
+    ),
+    Rule(
+        "data-diverges/writes-missing",
+        check_client_writes,
+        "critical",
+        "The workload of `mix` finds some acknowledged writes on only some nodes.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES | Symptom.RECOVERED,
+    ),
+    Rule(
+        "queries-refused/writes-unreadable",
+        check_client_writes,
+        "critical",
+        "The workload of `mix` gets errors when it reads some acknowledged writes.",
+        explains=Symptom.ALL_AVAILABLE | Symptom.RATES | Symptom.RECOVERED,
+    ),
+    Rule(
+        "too-few-owners/holders-stopped",
+        check_keepers,
+        "critical",
+        "Absent members might have the only copies of keys, because the running nodes are empty, "
+        "or because an absent member stopped or left before its drain had ended.",
+        explains=Symptom.STARTUP | Symptom.REPLICA_COUNT | Symptom.SERVED,
+        replaces=("too-few-owners/owners-removed", "views-differ/rings-differ"),
+        state="DATA AT RISK",
+    ),
+    _outage(
+        "too-few-owners/keys-refused",
+        description="Fewer nodes can reach each other than a read or a write needs.",
+        kinds=Symptom.UNREADY,
+    ),
+    _outage(
+        "too-few-owners/reads-refused",
+        description="Fewer nodes can reach each other than a read needs.",
+        kinds=Symptom.UNREADY,
+    ),
+    _outage(
+        "too-few-owners/writes-refused",
+        description="Fewer nodes can reach each other than a write needs.",
+        kinds=Symptom.UNREADY,
+    ),
+    _outage(
+        "too-few-owners/below-quorum",
+        description="Some keys have fewer reachable replicas than a request needs, and no fallback node can "
+        "replace them.",
+        explains=Symptom.REPLICA_COUNT | Symptom.SERVED | Symptom.READS_IMPAIRED,
+        kinds=Symptom.UNREADY | Symptom.NO_MAJORITY,
+    ),
+    _outage(
+        "too-few-owners/owners-down",
+        description="No node that can serve a read has the data of some partitions.",
+        kinds=Symptom.UNREADY,
+    ),
+    _outage(
+        "too-few-owners/owners-cannot-copy",
+        description="Some partitions can't be read, because the disks of their new owners reject the "
+        "transferred data.",
+    ),
+    _outage(
+        "too-few-owners/owners-copying",
+        description="Some partitions can't be read, because too many of their owners are still receiving "
+        "them.",
+        kinds=Symptom.UNREADY,
+    ),
+    _outage(
+        "too-few-owners/owners-unknown",
+        description="No node reports a ring.",
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "too-few-owners/owners-removed",
+        check_stranded_partitions,
+        "critical",
+        "Some partitions started empty, because every node that has their data was removed from "
+        "the ring.",
+        explains=Symptom.REPLICA_COUNT | Symptom.SERVED,
+        replaces=("client-effect/reads-incomplete",),
+        state="UNAVAILABLE",
+        part="effect",
+    ),
+    Rule(
+        "audit-early",
+        check_write_audit,
+        "info",
+        "The demo couldn't read some acknowledged writes in an earlier check.",
+        tone="warn",
+        screen="recovery",
+        part="effect",
+        explains=Symptom.SERVED,
+    ),
+)

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, sorted_nodes
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.view.format import counted, joined
@@ -82,3 +83,25 @@ def _notice(code: str, reason: ErrorReason, impact: str, short: str) -> Finding:
         short=f"{short}: {reason.code}",
         summary=f"{impact}: {reason.code}",
     )
+
+
+RULES: Final = (
+    Rule(
+        "requests-failed",
+        check_failure_reason,
+        "info",
+        "The cluster failed valid requests in the last ten seconds. `cause` has the leading error.",
+        screen="messages",
+        shown="if-alone",
+    ),
+    Rule(
+        "requests-invalid",
+        check_invalid_requests,
+        "info",
+        "The listed nodes rejected invalid requests in the last ten seconds. `cause` has the error.",
+        screen="messages",
+        shown="always",
+        dashboard="news",
+        shows_only_first=True,
+    ),
+)

@@ -6,7 +6,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from cluster.observe.health.incidents import partition_transfers_finding
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.coverage import (
     ReplicaShortfall,
@@ -183,3 +185,138 @@ def _worker_layout_finding(
     text = f"{count} of {ring.partitions} partitions were stored only on {joined(absent)}"
     short = f"{len(assessment.unreachable)} partitions are unavailable"
     return info_finding("replicas-reduced", text, short, subcode="only-copy-lost", nodes=absent)
+
+
+RULES: Final = (
+    Rule(
+        "partitions-copying/returning",
+        check_returning_data,
+        "info",
+        "Nodes have returned with the data of partitions that started empty, and the owners are "
+        "copying it.",
+        explains=Symptom.REPLICA_COUNT,
+        state="RECOVERING",
+        tone="warn",
+        shown="always",
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "partitions-copying",
+        check_transfers,
+        "info",
+        "Partition transfers are running or have been cancelled.",
+        is_fleeting=True,
+        tone="warn",
+        allows_service=True,
+        dashboard="news",
+        screen="ring",
+        subcodes={
+            "running": "The transfers are running.",
+            "cancelled": "An operator has cancelled some transfers.",
+        },
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "replicas-reduced/one-missing",
+        check_replicas,
+        "info",
+        "Some partitions lack one replica.",
+        tone="warn",
+        allows_service=True,
+        dashboard="short",
+        kinds=Symptom.REPLICA_COUNT,
+    ),
+    Rule(
+        "replicas-reduced/owner-removed",
+        check_replicas,
+        "info",
+        "Failed nodes were removed from the ring, and too few nodes remain to rebuild their replicas.",
+        tone="warn",
+        allows_service=True,
+        shown="always",
+        dashboard="short",
+        kinds=Symptom.REPLICA_COUNT,
+    ),
+    Rule(
+        "replicas-reduced/hint-backlog",
+        check_replicas,
+        "info",
+        "Every replica is up, but some have a lasting backlog of hints.",
+        is_fleeting=True,
+        tone="warn",
+        allows_service=True,
+        dashboard="short",
+        kinds=Symptom.REPLICA_COUNT,
+    ),
+    Rule(
+        "replicas-reduced",
+        check_replicas,
+        "info",
+        "Some keys have fewer reachable replicas than the replication factor, or the factor "
+        "exceeds the number of nodes.",
+        tone="bad",
+        dashboard="short",
+        screen="ring",
+        subcodes={
+            "several-missing": "Some partitions lack more than one replica.",
+            "none-left": "Some partitions have no reachable replica.",
+            "only-copy-lost": "A worker of a `primary` cluster is down, and no other node has its keys.",
+        },
+        kinds=Symptom.REPLICA_COUNT,
+    ),
+    Rule(
+        "replicas-reduced/divided",
+        check_replicas,
+        "info",
+        "A split divides the replicas of some partitions.",
+        tone="bad",
+        is_fleeting=True,
+        kinds=Symptom.REPLICA_COUNT,
+    ),
+    Rule(
+        "replicas-available/unrepaired",
+        check_replicas,
+        "info",
+        "Every replica is up, but those on the listed nodes may lack writes until they are repaired.",
+        shown="always",
+        dashboard="news",
+        qualifies_service=True,
+        kinds=Symptom.REPLICA_COUNT | Symptom.ALL_AVAILABLE,
+    ),
+    Rule(
+        "cluster-empty",
+        check_empty_cluster,
+        "info",
+        "Every member is running, and none stores a key. That is normal for a new cluster.",
+        shown="always",
+        dashboard="omitted",
+    ),
+    Rule(
+        "replicas-available",
+        check_replicas,
+        "info",
+        "Every key that the running nodes know is available. The finding gives the number of replicas.",
+        dashboard="short",
+        screen="ring",
+        subcodes={
+            "one-owner": "Each key is stored on only one node.",
+            "no-replica": "The listed masters have no replica.",
+        },
+        kinds=Symptom.REPLICA_COUNT | Symptom.ALL_AVAILABLE,
+    ),
+    Rule(
+        "replica-layout",
+        check_replicas,
+        "info",
+        "The finding describes where an architecture with a master stores its data.",
+        dashboard="short",
+        screen="ring",
+        subcodes={
+            "single": "The master stores all data.",
+            "primary": "Each key is stored on one worker.",
+            "failover": "Every node stores all data, and replication is asynchronous.",
+            "majority": "Every node stores all data, and a majority must confirm each write.",
+        },
+        kinds=Symptom.REPLICA_COUNT,
+    ),
+)

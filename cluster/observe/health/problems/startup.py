@@ -7,15 +7,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.observe.health.checks.agreement import (
+from cluster.observe.health.problems.agreement import (
     FRESH_US,
     JOINING_US,
     first_start,
     nodes_with_minority_ring,
     ring_digests,
 )
-from cluster.observe.health.checks.members import nodes_with_failing_api
+from cluster.observe.health.problems.members import nodes_with_failing_api
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.agreement import is_live, is_node_monitored
 from cluster.observe.state.nodes.connection import is_disconnected
@@ -236,3 +238,89 @@ def _absent_nodes_finding(assessment: Assessment) -> Finding | None:
     share = f"{len(up)} of {len(up) + len(missing)} nodes"
     text = f"{short}; {share} {singular_or_plural(up, 'is', 'are')} up"
     return info_finding("nodes-not-back", text, short, nodes=missing)
+
+
+RULES: Final = (
+    Rule(
+        "node-waiting",
+        check_waiting_nodes,
+        "warning",
+        "A node has no data, and serves no requests until a peer with data has responded, or until "
+        "every address in `--join` and every known member has.",
+        explains=Symptom.STARTUP,
+    ),
+    Rule(
+        "nodes-not-back",
+        check_startup,
+        "info",
+        "Some members have not come back after the cluster restarted.",
+        explains=Symptom.ABSENCE | Symptom.FAILURE | Symptom.DISAGREEMENT,
+        state="DEGRADED",
+        tone="warn",
+        screen="recovery",
+        part="cause",
+    ),
+    Rule(
+        "nobody-reports/no-reports",
+        check_reports,
+        "critical",
+        "No node has reported recently.",
+        state="NO DATA",
+        needs_reports=False,
+        kinds=Symptom.UNREADY,
+    ),
+    Rule(
+        "nobody-reports/none-running",
+        check_reports,
+        "info",
+        "Every node of the demo or the simulation is stopped or paused.",
+        replaces=("nobody-reports/no-reports",),
+        state="UNAVAILABLE",
+        tone="bad",
+    ),
+    Rule(
+        "nodes-starting/unreported",
+        check_reports,
+        "info",
+        "No node has reported yet, and none is known to be running.",
+        replaces=("nobody-reports/no-reports",),
+        state="NO DATA",
+        tone="plain",
+        kinds=Symptom.STARTUP,
+    ),
+    Rule(
+        "nodes-starting",
+        check_startup,
+        "info",
+        "The nodes are starting and have not yet formed a complete cluster.",
+        explains=Symptom.ABSENCE
+        | Symptom.FAILURE
+        | Symptom.UNREAD_NODE
+        | Symptom.DISAGREEMENT
+        | Symptom.UNREADY
+        | Symptom.NO_MASTER
+        | Symptom.MASTER_AGREED
+        | Symptom.REPLICA_COUNT
+        | Symptom.RATES
+        | Symptom.CLIENT_EFFECT,
+        state="STARTING",
+        tone="plain",
+        screen="members",
+        subcodes={
+            "launching": "The processes are starting, and none has reported yet.",
+            "searching": "No node has found a peer yet.",
+            "joining": "Some nodes have not joined yet.",
+            "meeting": "Some nodes don't know every member yet.",
+            "settling": "The nodes are setting up their ring and their replicas.",
+        },
+        kinds=Symptom.STARTUP,
+    ),
+    Rule(
+        "facts-missed",
+        check_missed_facts,
+        "info",
+        "The dashboard missed some of the events that the nodes reported.",
+        needs_reports=False,
+        screen="events",
+    ),
+)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -12,8 +13,10 @@ from cluster.client.failure_table import FAILURE_TABLE
 from cluster.client.network.routing import silence_causes
 from cluster.client.protocol import REQUIRES_TLS
 from cluster.observe.health.absences import absences_text, down_or_unreachable, known_absence
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.silent_nodes import silent_nodes_finding
 from cluster.observe.health.statements import info_finding, sorted_nodes
+from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.agreement import (
     MemberViews,
@@ -339,3 +342,128 @@ def check_clocks(assessment: Assessment) -> Iterator[Finding]:
         if clock_skew_or_zero_us(offset, median):
             text = clock_skew_text(f"{name}'s", offset - median).text
             yield info_finding("clock-skew", text, subcode="node", nodes=[name])
+
+
+_absence = partial(
+    Rule,
+    check=check_member_states,
+    severity="warning",
+    per_node=True,
+    part="cause",
+    kinds=Symptom.ABSENCE,
+)
+_not_polled = partial(Rule, check=check_silent_members, severity="info", kinds=Symptom.UNREAD_NODE)
+
+RULES: Final = (
+    Rule(
+        "change-blocked",
+        check_blocked_changes,
+        "info",
+        "A join, a drain or a leave can't finish until an absent member returns or is forgotten.",
+        subcodes={
+            "transfer": "A node can't receive partitions, because an absent member has them.",
+            "drain": "A node can't hand over its partitions, because a new owner is absent.",
+        },
+        tone="warn",
+        allows_service=True,
+        shown="always",
+    ),
+    _absence(
+        "member-away/cut-off",
+        description="A node is running, but can't reach any peer.",
+        severity="critical",
+    ),
+    _absence(
+        "member-away/gone",
+        description="A node's process has exited, and its peers have not noticed yet.",
+    ),
+    _absence("member-away/paused", description="A node's process is paused."),
+    _absence("member-away/suspect", description="A node is suspected by its peers."),
+    _absence(
+        "member-away/dead", description="A node has been declared dead, or has announced its stop."
+    ),
+    _absence("member-away/silent", description="A node doesn't respond to clients."),
+    _absence(
+        "member-away/removed",
+        description="A dead node has been removed from the ring, but has not been forgotten.",
+    ),
+    Rule(
+        "member-away/http-fails",
+        check_http_apis,
+        "critical",
+        "A node is alive according to its peers, but its HTTP API refuses connections, doesn't "
+        "respond, or requires TLS that the command doesn't use.",
+        explains=Symptom.UNREAD_NODE,
+        part="cause",
+    ),
+    Rule(
+        "member-away/http-overloaded",
+        check_http_apis,
+        "critical",
+        "A node rejects every request, because it has too many HTTP connections.",
+        explains=Symptom.UNREAD_NODE,
+        part="cause",
+    ),
+    Rule(
+        "node-silent",
+        check_silent_members,
+        "info",
+        "A node is alive according to its peers, but masterless receives no reports from it.",
+        explains=Symptom.ABSENCE | Symptom.RECOVERED,
+        replaces=("false-alarm", "nodes-agree"),
+        tone="warn",
+        per_node=True,
+        subcodes={
+            "http-unreachable": "Requests from here to the node's HTTP API fail. The text gives the cause.",
+            "reports-late": "The node is connected, but has not reported recently.",
+            "unsampled": "A node outside the sample has stopped.",
+            "refused-unnoticed": "The node refuses connections, and no peer has noticed yet.",
+            "refused": "The node has refused connections for a long time, and its peers still consider it alive.",
+            "auth": "The node rejects the credentials.",
+            "stopped-answering": "The node has stopped responding to polls.",
+            "never-answered": "The node has never responded to a poll.",
+            "slow": "The node responds to polls slowly.",
+        },
+        kinds=Symptom.UNREAD_NODE,
+    ),
+    _not_polled("node-silent/booting", description="The node isn't polled until it has started."),
+    _not_polled("node-silent/out-of-reach", description="The node can't be reached from here."),
+    _not_polled(
+        "node-silent/large-cluster", description="The cluster is too large to poll every node."
+    ),
+    _not_polled("node-silent/not-polled", description="The node's address was not specified."),
+    Rule(
+        "returned-empty",
+        check_empty_returns,
+        "info",
+        "A masterless node restarted with an empty data directory within the last hour.",
+        shown="always",
+        dashboard="news",
+    ),
+    Rule(
+        "node-draining",
+        check_drains,
+        "info",
+        "A node is moving its partitions to other nodes.",
+        shown="always",
+        screen="ring",
+        dashboard="news",
+        subcodes={
+            "drained": "The drain has finished, and the node is still running.",
+            "leaving": "The node leaves the cluster afterwards.",
+            "staying": "The node stays in the cluster afterwards.",
+        },
+    ),
+    Rule(
+        "clock-skew",
+        check_clocks,
+        "info",
+        "The clock of a node, or of the computer that runs the command, differs from the other "
+        "clocks. The offset exceeds 1.5 s, and no late message explains it.",
+        shown="always",
+        subcodes={
+            "local": "The clock of the computer that runs the command differs.",
+            "node": "The clock of the listed node differs.",
+        },
+    ),
+)
