@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, Literal, Protocol, get_args
 
 from msgspec import Struct
 
-from cluster.observe.health.advice.advice import advice_steps
+from cluster.observe.health.advice import advice_steps
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.system import engine_info, has_left, is_inspected
 from cluster.observe.stories.last_failure import FAILURE_MARKS, last_failure_time

@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable
 from typing import Final
 
-from cluster.observe.health.advice.advice_step import applicable_steps
+from cluster.observe.health.advice_step import applicable_steps
 from cluster.observe.health.cluster_state import cluster_state
 from cluster.observe.health.verdict import verdict
 from cluster.observe.sources.live import now_us

@@ -10,8 +10,8 @@ from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage
 from cluster.config import SECOND
-from cluster.observe.health.advice.advice import advice_steps
-from cluster.observe.health.advice.advice_step import AdviceStep
+from cluster.observe.health.advice import advice_steps
+from cluster.observe.health.advice_step import AdviceStep
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.verdict import FLEETING_US
 from cluster.observe.state.assessment import assess

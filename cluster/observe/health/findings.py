@@ -90,6 +90,8 @@ class HealthReport(Struct, frozen=True, kw_only=True):
     """All findings: first the alarms, the worst first, and then the notices."""
     entries: tuple[Entry, ...]
     """The findings that compete for the verdict, in reading order."""
+    checked: tuple[Entry, ...]
+    """The results of all checks in the order of their ranks, including the superseded ones."""
     headlines: tuple[Entry, ...]
     """For each alarm, the entry that represents it: its own, or one that supersedes it."""
     problems: tuple[Finding, ...]
@@ -189,6 +191,7 @@ def run_health_checks(
     return HealthReport(
         findings=tuple(entry.finding for entry in alarms + notices),
         entries=tuple(shown or current),
+        checked=tuple(entries),
         headlines=tuple(headlines),
         problems=tuple(alarm.finding for alarm in alarms if alarm not in generic),
         state=state,
@@ -424,3 +427,10 @@ def _has_running_stage(view: ClusterView, now: int) -> bool:
         if any(stage.state == "running" for stage in recovery.stages):
             return True
     return any(each.record.ended and not each.ended for each in incident_accounts(view, now))
+
+
+def discard_findings(view: ClusterView, now: int) -> list[Finding]:
+    """Return the alarms about discarded writes that a master had acknowledged."""
+    entries = assess_health(view, now).entries
+    losses = (entry.finding for entry in entries if entry.rule.state == "DATA LOSS")
+    return [finding for finding in losses if finding.code == "writes-discarded"]

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from cluster.observe.health.problems import (
+    absent_nodes,
     agreement,
     certificates,
     clients,
@@ -36,6 +37,7 @@ from cluster.observe.health.problems import (
     slow_nodes,
     splits,
     startup,
+    unread_nodes,
     versions,
     voters,
 )
@@ -43,6 +45,7 @@ from cluster.observe.health.rule import Rule
 from cluster.values.observer.findings import Finding
 
 _MODULES: Final = (
+    absent_nodes,
     agreement,
     certificates,
     clients,
@@ -68,6 +71,7 @@ _MODULES: Final = (
     slow_nodes,
     splits,
     startup,
+    unread_nodes,
     versions,
     voters,
 )

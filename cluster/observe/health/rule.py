@@ -7,6 +7,7 @@ from typing import Literal
 
 from msgspec import Struct
 
+from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.view.format import Tone
@@ -14,6 +15,7 @@ from cluster.observe.view.names import ScreenName
 from cluster.values.observer.findings import Finding, Severity
 
 Check = Callable[[Assessment], Iterable[Finding]]
+Advice = Callable[[Case], Iterable[AdviceStep]]
 ClusterState = Literal[
     "NO DATA", "DATA LOSS", "SPLIT BRAIN", "NETWORK SPLIT", "UNAVAILABLE", "DATA AT RISK",
     "NO QUORUM", "DEGRADED", "STARTING", "UNVERIFIED", "RECOVERING", "HEALTHY",
@@ -34,6 +36,10 @@ class Rule(Struct, frozen=True):
     """
     description: str
     """The explanation in the status reference."""
+    advice: tuple[Advice, ...] = ()
+    """The functions that give the steps for a masterless cluster. Each runs once, with all findings
+    whose rules name it, even if they are superseded or there are none.
+    """
     kinds: Symptom = Symptom.NONE
     """The kinds of symptom that the finding is."""
     subcode_kinds: dict[str, Symptom] = {}

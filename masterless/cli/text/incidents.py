@@ -32,8 +32,7 @@ from cluster.facts.envelope import FactId
 from cluster.facts.node import SnapshotTaken
 from cluster.observe.fold.fold import fold
 from cluster.observe.fold.outcomes import reported_as_missing, with_missing_data
-from cluster.observe.health.advice.discards import discard_findings
-from cluster.observe.health.findings import assess_health
+from cluster.observe.health.findings import assess_health, discard_findings
 from cluster.observe.health.secrets import find_secret_mismatch
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.recording.cluster_restart import ClusterRestart, find_cluster_restart

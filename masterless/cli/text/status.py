@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from cluster.analysis.percentages import format_percent
 from cluster.observe.details.detail_labels import display_label
-from cluster.observe.health.advice.advice import advice_steps
-from cluster.observe.health.advice.advice_step import applicable_steps
+from cluster.observe.health.advice import advice_steps
+from cluster.observe.health.advice_step import applicable_steps
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.problems.replication import REPLICA_ALARMS
 from cluster.observe.health.restarts import serves_despite_failures

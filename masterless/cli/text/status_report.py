@@ -9,13 +9,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident, one_incident_per_node
-from cluster.observe.health.advice.advice import describe_disk_failure, operator_advice
-from cluster.observe.health.advice.next_steps import full_finding_text
+from cluster.observe.health.advice import operator_advice
 from cluster.observe.health.findings import assess_health
+from cluster.observe.health.next_steps import full_finding_text
 from cluster.observe.health.problems.agreement import ring_digests
 from cluster.observe.health.problems.clients import Outcome
 from cluster.observe.health.problems.evidence import shortfall_text
 from cluster.observe.health.problems.instability import check_stability
+from cluster.observe.health.problems.requests import describe_disk_failure
 from cluster.observe.health.restarts import failure_notes, predict_stop_impact, stop_caveats
 from cluster.observe.health.verdict import verdict
 from cluster.observe.state.assessment import assess

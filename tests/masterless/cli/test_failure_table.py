@@ -13,7 +13,7 @@ from cluster.client.results import KeyList, ListGap
 from cluster.facts.observer import CertificatesObserved
 from cluster.observe.fold.fold import fold
 from cluster.observe.fold.observed import describe_observed_change
-from cluster.observe.health.advice.advice import operator_advice
+from cluster.observe.health.advice import operator_advice
 from cluster.observe.health.findings import assess_health
 from cluster.observe.sources import live
 from cluster.observe.state.nodes.diagnoses import diagnose_nodes

@@ -14,8 +14,8 @@ from random import Random
 from typing import Any, NamedTuple
 
 from cluster.config import SECOND
-from cluster.observe.health.advice.advice import advice_steps
-from cluster.observe.health.advice.advice_step import AdviceStep, applicable_steps
+from cluster.observe.health.advice import advice_steps
+from cluster.observe.health.advice_step import AdviceStep, applicable_steps
 from cluster.protocol.inputs import Request, SnapshotQuery
 from cluster.protocol.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.protocol.store.ring import partition_of

@@ -7,8 +7,8 @@ import sys
 import pytest
 
 from cluster.config import LAN
-from cluster.observe.health.advice.advice import advice_steps
-from cluster.observe.health.advice.advice_step import applicable_steps
+from cluster.observe.health.advice import advice_steps
+from cluster.observe.health.advice_step import applicable_steps
 from cluster.observe.health.restarts import reason_to_delay_restart
 from cluster.observe.health.verdict import SHORT_MAX, TEXT_MAX, brief_verdict, verdict
 from cluster.observe.view.model import ClusterView

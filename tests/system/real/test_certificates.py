@@ -16,9 +16,9 @@ from cluster.client.failure_table import FAILURE_TABLE
 from cluster.client.network.hostnames import private_hostnames
 from cluster.client.protocol import REQUIRES_TLS
 from cluster.observe.fold.fold import fold
-from cluster.observe.health.advice.advice import operator_advice
-from cluster.observe.health.advice.next_steps import required_action_texts
+from cluster.observe.health.advice import operator_advice
 from cluster.observe.health.findings import assess_health
+from cluster.observe.health.next_steps import required_action_texts
 from cluster.observe.sources.live import LiveSource
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.commands import address_of

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.observe.fold.fold import fold
-from cluster.observe.health.advice.advice import operator_advice
+from cluster.observe.health.advice import operator_advice
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.nodes.agreement import split_sides
 from cluster.observe.state.nodes.forgotten import find_forget_conflict

@@ -10,8 +10,7 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import Final
 
-from cluster.observe.health.advice.advice_step import applicable_steps
-from cluster.observe.health.advice.discards import discard_advice
+from cluster.observe.health.advice_step import applicable_steps
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.system import is_inspected
 from cluster.observe.view.format import capitalized, counted
@@ -42,8 +41,9 @@ def current_steps(scene: Scene) -> list[Wordings]:
     ]
     if not is_inspected(view):
         return list(urgent)
-    advice = [step.shorter or (step.text,) for step in applicable_steps(lasting_advice(scene))]
-    warnings = len(list(discard_advice(view, now)))
+    steps = applicable_steps(lasting_advice(scene))
+    advice = [step.shorter or (step.text,) for step in steps]
+    warnings = sum(bool(step.at_risk) for step in steps)
     return list(dict.fromkeys((*advice[:warnings], *urgent, *advice[warnings:])))
 
 

@@ -7,6 +7,7 @@ from typing import Final
 
 from cluster.observe.health.absences import absences_text, known_absence, still_degraded_text
 from cluster.observe.health.incidents import suspicions_text
+from cluster.observe.health.problems.splits import lone_node_advice
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.silent_nodes import peerless_node_finding
 from cluster.observe.health.statements import info_finding, sorted_nodes
@@ -315,6 +316,7 @@ RULES: Final = (
             "was-connected": "The node had a peer recently.",
         },
         kinds=Symptom.UNREADY,
+        advice=(lone_node_advice,),
     ),
     Rule(
         "tables-differ",

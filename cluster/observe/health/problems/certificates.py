@@ -11,13 +11,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.client.failure_table import REPLACE_FILES
+from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.certificates import expired_certificates, expiring_certificates
-from cluster.observe.view.certificates import expired_finding, expiring_caveat
-from cluster.observe.view.format import joined
+from cluster.observe.view.certificates import expired_finding, expiring_caveat, format_expiry
+from cluster.observe.view.format import capitalized, joined
 from cluster.values.observer.certificates import ObservedCertificate
 from cluster.values.observer.findings import Finding
 
@@ -38,6 +40,28 @@ def _kind(certificates: Sequence[ObservedCertificate]) -> str:
     return "CA" if all(each.is_ca_expiring_first for each in certificates) else "TLS"
 
 
+def certificate_advice(case: Case) -> Iterator[AdviceStep]:
+    """Yield the steps for expired certificates, and for those that expire soon."""
+    assessment = case.assessment
+    if expired := expired_certificates(assessment.view, assessment.membership):
+        yield AdviceStep(f"{capitalized(_renewal_step(expired))}.")
+    if expiring := expiring_certificates(assessment.view, assessment.now):
+        date = format_expiry(min(each.expires_s for each in expiring))
+        names = joined([each.node for each in expiring])
+        yield AdviceStep(
+            f"Before the certificate expires at {date}, {_renewal_step(expiring)}.",
+            (f"Renew the certificate on {names} before {date}.",),
+        )
+
+
+def _renewal_step(certificates: Sequence[ObservedCertificate]) -> str:
+    names = joined([each.node for each in certificates])
+    step = f"{REPLACE_FILES.format(nodes=names)}; no restart is needed"
+    if any(each.is_ca_expiring_first for each in certificates):
+        return f"renew the CA certificate, update SSL_CERT_FILE if it has that CA, and {step}"
+    return step
+
+
 RULES: Final = (
     Rule(
         "certificate-expired/http-api",
@@ -46,5 +70,6 @@ RULES: Final = (
         "The certificate of a masterless node's HTTP API, or of its CA, has expired.",
         explains=Symptom.UNREAD_NODE,
         part="cause",
+        advice=(certificate_advice,),
     ),
 )

@@ -8,6 +8,8 @@ from itertools import chain
 from typing import Final
 
 from cluster.analysis.percentages import format_percent
+from cluster.observe.health.advice_step import AdviceStep, Case
+from cluster.observe.health.problems.absent_nodes import absence_advice, keeper_advice
 from cluster.observe.health.problems.clients import client_effect
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding, sorted_nodes
@@ -21,9 +23,17 @@ from cluster.observe.state.data.losses import (
 )
 from cluster.observe.state.observed import ring_availability, ring_title
 from cluster.observe.state.system import traits_of
-from cluster.observe.view.format import counted, duration, joined, singular_or_plural, with_verb
+from cluster.observe.view.format import (
+    counted,
+    duration,
+    joined,
+    singular_or_plural,
+    with_verb,
+)
 from cluster.observe.view.key_operation import truncate_label
-from cluster.observe.wording.commands import accept_loss_command
+from cluster.observe.wording.commands import (
+    accept_loss_command,
+)
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
@@ -373,6 +383,28 @@ def _check_named_rings(assessment: Assessment) -> Iterator[Finding]:
     yield Finding("too-few-owners", impact, nodes=nodes, subcode="below-quorum", rings=ring.names)
 
 
+def empty_disk_advice(case: Case) -> Iterator[AdviceStep]:
+    assessment, emptied = case.assessment, sorted_nodes(case.emptied)
+    if not (emptied and case.allows_usual_repairs and assessment.architecture == "masterless"):
+        return
+    yield AdviceStep(
+        f"Check the mounts and the --data option of {joined(emptied)} for the old data."
+    )
+    yield AdviceStep(
+        "If the old disks were only unmounted, stop all nodes, mount the disks, and restart all "
+        "nodes. Data that exists only on the new disks will be lost.",
+        is_destructive=True,
+    )
+    has_other_remedy = ("replicas-lost", "new-cluster", "holders-stopped")
+    if not any(alarm.subcode in has_other_remedy for alarm in case.alarms):
+        text = (
+            f"If the old disks are lost, run {accept_loss_command(assessment)} to clear this alert."
+        )
+        yield AdviceStep(text, is_destructive=True)
+
+
+# Absent nodes might still have the data, so their return comes first.
+_EMPTY_DISK_ADVICE: Final = (keeper_advice, absence_advice, empty_disk_advice)
 _outage = partial(
     Rule,
     check=check_availability,
@@ -404,6 +436,7 @@ RULES: Final = (
         explains=Symptom.REPLICA_COUNT | Symptom.RATES | Symptom.RECOVERED,
         replaces=("too-few-owners",),
         state="DATA LOSS",
+        advice=_EMPTY_DISK_ADVICE,
     ),
     Rule(
         "data-lost/audit-failed",
@@ -423,6 +456,7 @@ RULES: Final = (
         explains=Symptom.REPLICA_COUNT | Symptom.RATES,
         replaces=("data-lost/new-disks",),
         state="DATA LOSS",
+        advice=_EMPTY_DISK_ADVICE,
     ),
     Rule(
         "data-lost/own-writes",
@@ -446,6 +480,7 @@ RULES: Final = (
         | Symptom.CLIENT_EFFECT,
         replaces=("data-lost/empty-side",),
         state="DATA AT RISK",
+        advice=_EMPTY_DISK_ADVICE,
     ),
     Rule(
         "data-lost/empty-side",
@@ -455,6 +490,7 @@ RULES: Final = (
         "can't reach any node that has the earlier data.",
         explains=Symptom.REPLICA_COUNT | Symptom.RATES | Symptom.RECOVERED,
         state="DATA AT RISK",
+        advice=_EMPTY_DISK_ADVICE,
     ),
     Rule(
         "data-lost/new-disks",
@@ -464,6 +500,7 @@ RULES: Final = (
         "lost.",
         explains=Symptom.REPLICA_COUNT | Symptom.RATES,
         state="DATA AT RISK",
+        advice=_EMPTY_DISK_ADVICE,
     ),
     Rule(
         "data-diverges/writes-missing",
@@ -488,6 +525,7 @@ RULES: Final = (
         explains=Symptom.STARTUP | Symptom.REPLICA_COUNT | Symptom.SERVED,
         replaces=("too-few-owners/owners-removed", "views-differ/rings-differ"),
         state="DATA AT RISK",
+        advice=(keeper_advice,),
     ),
     _outage(
         "too-few-owners/keys-refused",

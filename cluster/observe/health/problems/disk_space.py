@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from cluster.observe.health.advice_step import own_steps
 from cluster.observe.health.rule import Rule
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.coverage import refuses_writes
@@ -47,5 +48,6 @@ RULES: Final = (
         allows_service=True,
         screen="node",
         shown="always",
+        advice=(own_steps,),
     ),
 )

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from cluster.config import SECOND
+from cluster.observe.health.advice_step import own_steps
 from cluster.observe.health.problems.slow_nodes import STALL_CAUSES
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding, sorted_nodes
@@ -210,6 +211,7 @@ RULES: Final = (
         shown="always",
         dashboard="short",
         explains_suspicions=True,
+        advice=(own_steps,),
     ),
     Rule(
         "unstable",

@@ -9,6 +9,7 @@ from typing import Final
 
 from cluster.observe.health.absences import absence_predicate
 from cluster.observe.health.problems.clients import client_effect
+from cluster.observe.health.problems.discards import discard_advice
 from cluster.observe.health.problems.voters import blocked_election_finding
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import drop_none, info_finding, sorted_nodes
@@ -317,6 +318,7 @@ RULES: Final = (
         state="DATA LOSS",
         screen="events",
         outlasts_wait=True,
+        advice=(discard_advice,),
     ),
     _blocked_election(
         "no-master/founders-not-started",
@@ -351,6 +353,7 @@ RULES: Final = (
         part="effect",
         shortest="There are several masters",
         kinds=Symptom.UNREADY,
+        advice=(discard_advice,),
     ),
     Rule(
         "several-masters",
@@ -471,6 +474,7 @@ RULES: Final = (
         explains=Symptom.ALL_AVAILABLE | Symptom.RATES,
         state="DATA LOSS",
         outlasts_wait=True,
+        advice=(discard_advice,),
     ),
     Rule(
         "master-queue",

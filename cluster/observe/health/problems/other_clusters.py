@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.observe.health.advice_step import own_steps
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
@@ -173,6 +174,7 @@ RULES: Final = (
         "The `--join` option of a node lists the address of a node in another cluster.",
         keeps_summary=True,
         outlasts_wait=True,
+        advice=(own_steps,),
     ),
     Rule(
         "other-cluster/former-seed",
@@ -180,5 +182,6 @@ RULES: Final = (
         "info",
         "As for `seed`, but the node of the other cluster has the address of a former member.",
         shown="always",
+        advice=(own_steps,),
     ),
 )

@@ -9,10 +9,18 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
+from cluster.observe.health.advice_step import AdviceStep, Case
+from cluster.observe.health.problems.absent_nodes import (
+    killed_in_demo,
+)
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, sorted_nodes
 from cluster.observe.state.assessment import Assessment
-from cluster.observe.view.format import counted, joined
+from cluster.observe.view.format import (
+    capitalized,
+    counted,
+    joined,
+)
 from cluster.observe.view.key_operation import printable_text
 from cluster.observe.view.model import NodeView
 from cluster.values.members import NodeId
@@ -85,6 +93,27 @@ def _notice(code: str, reason: ErrorReason, impact: str, short: str) -> Finding:
     )
 
 
+def failed_request_advice(case: Case) -> Iterator[AdviceStep]:
+    has_wrong_options = any(alarm.subcode == "ring-options-differ" for alarm in case.alarms)
+    if killed_in_demo(case.assessment) or has_wrong_options:
+        return  # In both cases, the restart is also the remedy for failed requests.
+    for finding in case.findings:
+        step = f"{capitalized(finding.next_step)}."
+        if not case.alarms:
+            step = f"If that continues, {finding.next_step}."
+        # The cause names the latest key, which changes faster than a person reads.
+        shorter = (f"{finding.short}. {step}",)
+        text = f"{finding.impact} with {finding.cause}. {step}"
+        yield AdviceStep(text, shorter, repeats_notice=True)
+
+
+def invalid_request_advice(case: Case) -> Iterator[AdviceStep]:
+    for finding in case.findings:
+        text = f"For {finding.cause}, {finding.next_step}."
+        short = f"{finding.short}. {capitalized(finding.next_step)}."
+        yield AdviceStep(text, (text, short), repeats_notice=True)
+
+
 RULES: Final = (
     Rule(
         "requests-failed",
@@ -93,6 +122,7 @@ RULES: Final = (
         "The cluster failed valid requests in the last ten seconds. `cause` has the leading error.",
         screen="messages",
         shown="if-alone",
+        advice=(failed_request_advice,),
     ),
     Rule(
         "requests-invalid",
@@ -103,5 +133,6 @@ RULES: Final = (
         shown="always",
         dashboard="news",
         shows_only_first=True,
+        advice=(invalid_request_advice,),
     ),
 )

@@ -5,10 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.incidents import request_rate_finding
+from cluster.observe.health.problems.absent_nodes import (
+    member_state_text,
+    unhealthy_nodes_by_state,
+)
 from cluster.observe.health.problems.clients import client_effect
 from cluster.observe.health.problems.data import COPYING_US, check_availability
-from cluster.observe.health.problems.members import member_state_text, unhealthy_nodes_by_state
 from cluster.observe.health.problems.request_errors import error_reasons
 from cluster.observe.health.problems.room_code import check_room_code
 from cluster.observe.health.refusals import SPAN_US, currently_failing_nodes, measured_failures
@@ -19,7 +23,12 @@ from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK
-from cluster.observe.view.format import duration, joined, singular_or_plural, with_verb
+from cluster.observe.view.format import (
+    duration,
+    joined,
+    singular_or_plural,
+    with_verb,
+)
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
@@ -164,6 +173,22 @@ def failing_disks_text(names: list[NodeId], max_names: int = 5) -> str:
     return f"the disks of {joined(names, max_names)} reject"
 
 
+def describe_disk_failure(node: NodeView) -> str:
+    """Return the reason why a node's disk rejects writes, with the node's advice."""
+    cause = node.disk_cause
+    return node.refusal if node.refusal.startswith(cause) else cause
+
+
+def disk_advice(case: Case) -> Iterator[AdviceStep]:
+    for name, diagnosis in case.assessment.diagnoses.items():
+        if diagnosis == "disk-error":
+            text = f"{name}: {describe_disk_failure(case.assessment.view.nodes[name])}."
+            yield AdviceStep(text, action="repair-disk", nodes=[name])
+        elif diagnosis == "disk-hung":
+            text = f"Check the disk of {name} (`dmesg`, `iostat -x`), and restart its host if the disk stays hung."
+            yield AdviceStep(text, action="repair-disk", nodes=[name])
+
+
 RULES: Final = (
     Rule(
         "queries-refused/operations-fail",
@@ -182,6 +207,7 @@ RULES: Final = (
         explains=Symptom.ALL_AVAILABLE | Symptom.RATES,
         state="UNAVAILABLE",
         part="cause",
+        advice=(disk_advice,),
     ),
     Rule(
         "writes-refused/disk-hung",
@@ -191,6 +217,7 @@ RULES: Final = (
         explains=Symptom.ALL_AVAILABLE | Symptom.RATES,
         state="UNAVAILABLE",
         part="cause",
+        advice=(disk_advice,),
     ),
     Rule(
         "application-stopped/room-calls-fail",
@@ -206,6 +233,7 @@ RULES: Final = (
         "The disks of some nodes reject writes, but enough others remain for a write quorum.",
         explains=Symptom.ALL_AVAILABLE,
         part="cause",
+        advice=(disk_advice,),
     ),
     Rule(
         "copies-missing/disk-hung",
@@ -214,6 +242,7 @@ RULES: Final = (
         "A commit has taken longer than a request may, but enough other disks accept writes.",
         explains=Symptom.ALL_AVAILABLE,
         part="cause",
+        advice=(disk_advice,),
     ),
     Rule(
         "disk-refuses-writes",

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.config import DEMO, MS, PROFILES, MembershipConfig
+from cluster.observe.health.advice_step import own_steps
 from cluster.observe.health.rule import Rule
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.diagnoses import SLOW, compare_delay
@@ -106,6 +107,7 @@ RULES: Final = (
         tone="warn",
         screen="node",
         shown="always",
+        advice=(own_steps,),
     ),
     Rule(
         "node-slow/commits",
@@ -116,5 +118,6 @@ RULES: Final = (
         tone="warn",
         allows_service=True,
         shown="always",
+        advice=(own_steps,),
     ),
 )

@@ -2,20 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import Final
 
+from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.incidents import split_sides_text
+from cluster.observe.health.problems.absent_nodes import (
+    cut_off_nodes,
+    member_state_text,
+    unexplained_states,
+)
 from cluster.observe.health.problems.clients import client_effect
 from cluster.observe.health.problems.masters import term_suffix
+from cluster.observe.health.problems.slow_nodes import STALL_CAUSES, reports_stalls
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
 from cluster.observe.health.statements import info_finding, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
-from cluster.observe.state.assessment import Assessment, Side
+from cluster.observe.state.assessment import Assessment, Side, assess
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.agreement import MemberViews, NodeGroups, member_agreement
+from cluster.observe.state.nodes.forgotten import ForgetConflict, find_forget_conflict
 from cluster.observe.state.system import down_since_first_poll, engine_info
 from cluster.observe.view.format import (
     capitalized,
@@ -26,6 +34,11 @@ from cluster.observe.view.format import (
     with_verb,
 )
 from cluster.observe.view.model import ClusterView
+from cluster.observe.wording.commands import (
+    address_of,
+    gossip_ports_text,
+    own_command,
+)
 from cluster.observe.wording.external_systems import (
     JOIN_DATA,
     diverged_data_findings,
@@ -212,6 +225,108 @@ def check_split_remedies(assessment: Assessment) -> Iterator[Finding]:
         yield info_finding("remedy", text, subcode="join-data", nodes=finding.nodes)
 
 
+IF_MISTAKEN: Final = 'If `forget` was a mistake, see "Recover a forgotten majority" in the manual.'
+
+
+def network_advice(case: Case) -> Iterator[AdviceStep]:
+    """Yield the steps for running nodes that can't reach each other."""
+    if not case.allows_usual_repairs:
+        return
+    view, now, cut_off = case.assessment.view, case.assessment.now, cut_off_nodes(case)
+    symptom = member_state_text("cut-off", cut_off) if cut_off else "The network is split"
+    unexplained = unexplained_states(case)
+    if conflict := find_forget_conflict(view, now):
+        has_master = case.assessment.architecture != "masterless"
+        yield from _forget_conflict_advice(conflict, has_master=has_master)
+    elif separated := cut_off or [n for n in _separated_nodes(view, now) if n in unexplained]:
+        step = _split_advice(view, now, separated, symptom)
+        yield step._replace(action="check-network", nodes=separated)
+
+
+def secret_advice(case: Case) -> Iterator[AdviceStep]:
+    if any(finding.nodes for finding in case.findings):
+        location = "The secret is in the file given by `--secret-file`."
+        yield AdviceStep(f"{location} A node reloads the file when it changes.", (location,))
+
+
+def lone_node_advice(case: Case) -> Iterator[AdviceStep]:
+    """Yield the step for a node that can't serve its clients without further members."""
+    view = case.assessment.view
+    if len(view.nodes) != 1 or not case.alarms:
+        return
+    if view.forgotten:
+        step = "The other members were forgotten, so start a new node with --join."
+        yield AdviceStep(f"{step} {IF_MISTAKEN}", (step,))
+        return
+    check = (
+        f"If {next(iter(view.nodes))} should have joined other nodes, check --join and --cluster"
+    )
+    ports = "that their gossip ports are open for both TCP and UDP"
+    addition = "Otherwise, start another node with --join."
+    yield AdviceStep(f"{check}, and {ports}. {addition}", (f"{check}.",))
+
+
+def _separated_nodes(view: ClusterView, now: int) -> list[NodeId]:
+    """Return the nodes that aren't on the largest side of a split."""
+    sides = sorted((side.nodes for side in assess(view, now).sides), key=len, reverse=True)
+    return [name for side in sides[1:] for name in side] + assess(view, now).unjoined
+
+
+def _forget_conflict_advice(conflict: ForgetConflict, *, has_master: bool) -> Iterator[AdviceStep]:
+    """Yield the steps for running nodes that a peer has forgotten. One group must start empty."""
+    forgetters = joined(conflict.forgetters, len(conflict.forgetters))
+    rejected = joined(conflict.rejected, len(conflict.rejected))
+    verb = "has" if len(conflict.forgetters) == 1 else "have"
+    cause = f"{forgetters} {verb} forgotten {rejected}"
+    if conflict.overruling and not has_master:
+        yield AdviceStep(f"{cause}, so the split can't heal.")
+        repair = (
+            f"Copy the keys that only {forgetters} {verb} to {conflict.overruling[0]}. Then restart "
+            f"{forgetters} with an empty data directory, and keep the old one. The steps are under "
+            '"Recover a forgotten majority" in the manual.'
+        )
+    else:
+        yield AdviceStep(f"{cause}, which can't rejoin with the old data, and might exit.")
+        repair = (
+            f"Move the clients of {rejected} to {conflict.forgetters[0]}, and repeat their recent "
+            "writes there. Also copy the older keys that are missing there, unless a client deleted "
+            f"them. Then restart {rejected} with a new, empty data directory, and keep the old one. "
+            f"{IF_MISTAKEN}"
+        )
+    yield AdviceStep(repair, is_destructive=True)
+
+
+def _split_advice(
+    view: ClusterView, now: int, cut_off: Sequence[NodeId], symptom: str
+) -> AdviceStep:
+    """Return the likely causes of a split that no check explains, each with a way to check it."""
+    for name in member_agreement(view, now).observers:
+        if view.nodes[name].active_faults:
+            command = own_command("fault", "heal", "--everywhere", "--at", address_of(view, name))
+            return AdviceStep(
+                f"{symptom}. Injected faults are the likely cause. To end them, run {command}.",
+                (f"To end the injected faults, run {command}.", f"Run {command}."),
+            )
+    steady = [name for name in cut_off if not reports_stalls(view.nodes[name])]
+    if not steady:
+        longest = duration(max(view.nodes[name].recent.longest_lag_us for name in cut_off))
+        step = f"{joined(cut_off)} stalled for up to {longest}: check for {STALL_CAUSES}."
+        return AdviceStep(f"{symptom}. {step}", (step,))
+    addresses = ", ".join(view.nodes[name].gossip for name in steady)
+    test = f"TCP and UDP to {addresses} from another node"
+    firewall = f"a firewall on {gossip_ports_text(view, steady)}"
+    return AdviceStep(
+        f"{symptom}. The likely causes are {firewall} or a broken route (test {test}), a wrong "
+        "gossip address (compare it with the node's real address), or a different secret (compare "
+        "the files of --secret-file).",
+        (
+            f"Test {test}. Check the firewall, routes, gossip addresses and --secret-file.",
+            f"Test {test}, and check the firewall.",
+            "Check the firewall, routes, gossip addresses and secret.",
+        ),
+    )
+
+
 RULES: Final = (
     Rule(
         "split/secrets-differ",
@@ -226,6 +341,7 @@ RULES: Final = (
         | Symptom.REPLICA_COUNT,
         replaces=("master-missing", "node-returning"),
         state="NETWORK SPLIT",
+        advice=(secret_advice,),
     ),
     Rule(
         "split/minority",
@@ -233,6 +349,7 @@ RULES: Final = (
         "critical",
         "The listed nodes can't reach the largest side.",
         state="NETWORK SPLIT",
+        advice=(network_advice,),
     ),
     Rule(
         "split/even",
@@ -240,6 +357,7 @@ RULES: Final = (
         "critical",
         "The two largest sides have the same size.",
         state="NETWORK SPLIT",
+        advice=(network_advice,),
     ),
     Rule(
         "split-service/none-serves",
@@ -291,6 +409,7 @@ RULES: Final = (
         screen="members",
         part="cause",
         shortest="The network is split",
+        advice=(network_advice,),
     ),
     Rule(
         "several-failed/cut-off",
@@ -304,6 +423,7 @@ RULES: Final = (
         tone="bad",
         dashboard="short",
         part="cause",
+        advice=(network_advice,),
     ),
     Rule(
         "several-failed/split",
@@ -316,6 +436,7 @@ RULES: Final = (
         tone="bad",
         dashboard="short",
         part="cause",
+        advice=(network_advice,),
     ),
     Rule(
         "split-service/all-write",
@@ -342,6 +463,7 @@ RULES: Final = (
         "Several nodes respond, but none of them lists a peer.",
         explains=Symptom.DISAGREEMENT | Symptom.STARTUP,
         tone="warn",
+        advice=(network_advice,),
     ),
     Rule(
         "split-service/partial-reads",

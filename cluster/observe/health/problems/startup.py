@@ -14,7 +14,7 @@ from cluster.observe.health.problems.agreement import (
     nodes_with_minority_ring,
     ring_digests,
 )
-from cluster.observe.health.problems.members import nodes_with_failing_api
+from cluster.observe.health.problems.unread_nodes import nodes_with_failing_api
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding
 from cluster.observe.health.symptoms import Symptom

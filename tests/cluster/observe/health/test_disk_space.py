@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.observe.fold.fold import fold
-from cluster.observe.health.advice.advice import advice_steps
+from cluster.observe.health.advice import advice_steps
 from cluster.observe.health.findings import assess_health
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.inputs import ProcessMeasured, SnapshotQuery

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.observe.health.advice.next_steps import required_action_texts
 from cluster.observe.health.findings import assess_health
+from cluster.observe.health.next_steps import required_action_texts
 from cluster.protocol.inputs import JoinCommand
 from cluster.values.members import NodeId
 from masterless import Simulation

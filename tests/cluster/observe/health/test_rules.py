@@ -77,7 +77,7 @@ def test_every_ranked_name_has_a_rule_or_is_declared_by_an_adapter() -> None:
     declared = {
         f"{row.code}/{subcode}"
         for table in TABLES.values()
-        for row in table.rows
+        for row in table.rows()
         for subcode in row.subcodes
     }
     assert len(order.ORDER) == len(set(order.ORDER))

@@ -16,7 +16,7 @@ from cluster.facts.node import FactsLost, SnapshotTaken
 from cluster.lab.local_cluster import LocalCluster
 from cluster.observe.details.incident_stages import incident_stages
 from cluster.observe.fold.fold import fold
-from cluster.observe.health.advice.advice import advice_steps
+from cluster.observe.health.advice import advice_steps
 from cluster.observe.health.findings import assess_health
 from cluster.observe.recording.live_buffer import LiveBuffer
 from cluster.observe.recording.playback import PlaybackController

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 import masterless
 from cluster.config import DEMO, LAN
-from cluster.observe.health.advice.advice import advice_steps
-from cluster.observe.health.advice.advice_step import AdviceStep, applicable_steps
+from cluster.observe.health.advice import advice_steps
+from cluster.observe.health.advice_step import AdviceStep, applicable_steps
 from cluster.observe.sources.own_clusters import OwnCluster, OwnNode, with_launcher
 from cluster.observe.state.nodes.node_states import node_state
 from tests.system.truth.drill.cluster import DrillCluster, Vantage

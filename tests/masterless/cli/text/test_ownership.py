@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO
-from cluster.observe.health.advice.advice import advice_steps
+from cluster.observe.health.advice import advice_steps
 from masterless.cli.plain_log import AdviceLog
 from masterless.cli.text.present import member_lines, opening_lines
 from masterless.cli.text.tour import TourText

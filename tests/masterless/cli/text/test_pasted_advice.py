@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.client.errors import ClientError
-from cluster.observe.health.advice.advice import advice_steps, operator_advice
+from cluster.observe.health.advice import advice_steps, operator_advice
 from cluster.observe.sources.live import with_access
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.names import PROGRAM

@@ -7,7 +7,7 @@ import warnings
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
-from cluster.observe.health.advice.advice import AdviceStep, advice_steps
+from cluster.observe.health.advice import AdviceStep, advice_steps
 from cluster.observe.health.findings import assess_health
 from cluster.values.members import NodeId
 from tests.system.truth.data import Requests, key_per_partition

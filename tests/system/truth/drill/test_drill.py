@@ -10,7 +10,7 @@ from msgspec import json
 from msgspec.structs import replace
 
 from cluster.config import DEMO, LAN, MS
-from cluster.observe.health.advice.advice import advice_steps
+from cluster.observe.health.advice import advice_steps
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.view.model import ClusterView

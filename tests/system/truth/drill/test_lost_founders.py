@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import DEMO, LAN, SECOND
-from cluster.observe.health.advice.advice import operator_advice
+from cluster.observe.health.advice import operator_advice
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.problems.voters import STARTUP_US
 from cluster.protocol.inputs import CorruptionFound

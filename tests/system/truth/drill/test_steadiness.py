@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from cluster.analysis.node_clocks import to_local_time
 from cluster.config import SECOND
 from cluster.observe.fold.fold import fold
-from cluster.observe.health.advice.advice import advice_steps
+from cluster.observe.health.advice import advice_steps
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.problems import instability
 from cluster.observe.view.model import ClusterView

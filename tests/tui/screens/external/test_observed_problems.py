@@ -9,10 +9,10 @@ from collections.abc import Collection
 import pytest
 from msgspec.structs import replace
 
-from cluster.observe.health.advice.next_steps import required_action_texts
 from cluster.observe.health.alarms import alarms
 from cluster.observe.health.cluster_state import cluster_state
 from cluster.observe.health.findings import health_findings
+from cluster.observe.health.next_steps import required_action_texts
 from cluster.observe.health.verdict import brief_verdict, verdict
 from cluster.observe.polling.poll import PolledState
 from cluster.observe.state.incident_accounts import incident_stage_names

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import HintStored
-from cluster.observe.health.advice.advice import operator_advice
+from cluster.observe.health.advice import operator_advice
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.stories.sequence import operation_label_variants

@@ -8,29 +8,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.observe.health.advice.advice_step import AdviceStep
-from cluster.observe.health.findings import assess_health
+from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.statements import sorted_nodes
-from cluster.observe.state.assessment import Assessment, assess
+from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.masters import followers
 from cluster.observe.state.nodes.diagnoses import ABSENT
 from cluster.observe.view.format import joined
-from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.commands import accept_loss_command, address_of, own_command
 from cluster.values.members import NodeId
-from cluster.values.observer.findings import Finding
 
 
-def discard_findings(view: ClusterView, now: int) -> list[Finding]:
-    """Return the alarms about discarded writes that a master had acknowledged."""
-    entries = assess_health(view, now).entries
-    losses = (entry.finding for entry in entries if entry.rule.state == "DATA LOSS")
-    return [finding for finding in losses if finding.code == "writes-discarded"]
-
-
-def discard_advice(view: ClusterView, now: int) -> Iterator[AdviceStep]:
+def discard_advice(case: Case) -> Iterator[AdviceStep]:
     """Yield the warnings that must precede a repair, and the step that follows a loss."""
-    assessment = assess(view, now)
+    assessment, view = case.assessment, case.assessment.view
     if assessment.architecture != "failover":
         return
     if len(assessment.masters) > 1:
@@ -42,7 +32,7 @@ def discard_advice(view: ClusterView, now: int) -> Iterator[AdviceStep]:
             at_risk=list(view.nodes),
         )
     yield from _absent_master_warnings(assessment)
-    if discard_findings(view, now):
+    if any(alarm.code == "writes-discarded" for alarm in case.alarms):
         yield AdviceStep(
             "The discarded writes can't be recovered from the cluster. Have the clients repeat those "
             "that the values still lack. Repair a counter, set or map with updates, because a PUT "

@@ -1,45 +1,46 @@
-"""The steps that an operator can take for the nodes of a masterless cluster, in any architecture.
-
-`status` and the dashboard show the steps that apply now. `--json` and the whole diagnosis have all.
-"""
+"""Members that are suspect, dead or stopped, and the steps that bring them back or replace them."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.client.network.routing import silence_causes
-from cluster.observe.health.advice.advice_step import AdviceStep
-from cluster.observe.health.advice.certificate_advice import certificate_advice
-from cluster.observe.health.advice.discards import discard_advice
-from cluster.observe.health.advice.request_advice import request_advice
-from cluster.observe.health.findings import assess_health
-from cluster.observe.health.problems.members import member_state_text
-from cluster.observe.health.problems.slow_nodes import STALL_CAUSES, reports_stalls
+from cluster.observe.health.absences import absences_text, down_or_unreachable, known_absence
+from cluster.observe.health.advice_step import AdviceStep, Case
+from cluster.observe.health.problems.unread_nodes import nodes_with_failing_api
 from cluster.observe.health.problems.voters import departed_voters
+from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import sorted_nodes
-from cluster.observe.state.assessment import Assessment, assess
+from cluster.observe.health.symptoms import Symptom
+from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.coverage import has_left
-from cluster.observe.state.masters import architecture_of, fixed_master
-from cluster.observe.state.nodes.agreement import member_agreement
+from cluster.observe.state.masters import fixed_master
+from cluster.observe.state.nodes.agreement import (
+    member_agreement,
+)
 from cluster.observe.state.nodes.diagnoses import ABSENT
-from cluster.observe.state.nodes.forgotten import ForgetConflict, find_forget_conflict
-from cluster.observe.state.nodes.node_states import node_states
+from cluster.observe.state.nodes.liveness import has_exited, liveness
+from cluster.observe.state.nodes.node_states import NodeState, node_state, node_states
 from cluster.observe.state.nodes.removal import will_be_removed
-from cluster.observe.state.system import engine_info, is_inspected
+from cluster.observe.state.system import (
+    LINKS_MISSING,
+    is_inspected,
+    is_locally_managed,
+    nodes_reported_by_adapter,
+)
 from cluster.observe.view.format import (
-    capitalized,
-    duration,
     format_ring_share,
     joined,
     singular_or_plural,
+    with_verb,
 )
-from cluster.observe.view.model import DEMO_LAUNCHERS, ClusterView, Launcher, NodeView
+from cluster.observe.view.model import DEMO_LAUNCHERS, ClusterView, Launcher
 from cluster.observe.wording.commands import (
     PLACEHOLDER,
-    accept_loss_command,
-    address_of,
-    gossip_ports_text,
     majority_address,
     own_command,
     resume_command,
@@ -49,61 +50,110 @@ from cluster.runtime.http_api.http_client import REFUSES
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 
-_HOW_TO_RESTART: Final = "with the same data directory, and read its log if it doesn't return"
-_IF_MISTAKEN: Final = 'If `forget` was a mistake, see "Recover a forgotten majority" in the manual.'
+UNHEALTHY_STATES: Final = frozenset(
+    ("refusing", "suspect", "dead", "removed", "gone", "paused", "silent")
+)
+"""States of a member that is unhealthy but has not left the cluster."""
 
 
-def operator_advice(view: ClusterView, now: int) -> list[str]:
-    """Return the full text of each step."""
-    return [step.text for step in advice_steps(view, now)]
-
-
-def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
-    """Return the steps in order. An external system has none, because its findings contain their
-    next steps.
-    """
-    if engine_info(view) is not None:
-        return []
-    # A wrong seed has its own step, and doesn't change the steps for any other problem.
-    alarms = tuple(each for each in assess_health(view, now).alarms if each.subcode != "seed")
-    advice = [*discard_advice(view, now), *_storage_advice(assess(view, now))]
-    if any("secrets-differ" in (alarm.code, alarm.subcode) and alarm.nodes for alarm in alarms):
-        location = "The secret is in the file given by `--secret-file`."
-        advice.append(
-            AdviceStep(f"{location} A node reloads the file when it changes.", (location,))
+def check_member_states(assessment: Assessment) -> Iterator[Finding]:
+    """Report the absent members, with one alarm for each state."""
+    view, now = assessment.view, assessment.now
+    for state, names in unhealthy_nodes_by_state(view, now).items():
+        if state == "refusing":
+            continue  # The member is present, and `check_disks` reports it.
+        impact = member_state_text(state, names)
+        summary = short = member_state_text(state, names, max_names=5)
+        states = {name: node_state(view, name, now) for name in names}
+        labels = {n: silence_causes() if s.hung else s.label for n, s in states.items()}
+        might_run = any(s.diagnosis in ABSENT for s in states.values())
+        has_other_label = any(s.label != s.word and s.word != "gone" for s in states.values())
+        if state == "removed" and not assessment.is_external:
+            # The node is still a member, whereas "is removed" would suggest `forget`.
+            labels = {name: "down" if label == state else label for name, label in labels.items()}
+            impact = absences_text(view, now, labels)
+        if state == "cut-off":
+            short = absences_text(view, now, labels)
+        elif has_other_label or (might_run and state == "dead"):
+            impact = summary = short = absences_text(view, now, labels)
+        elif might_run or any(known_absence(view, name) for name in names):
+            summary = short = absences_text(view, now, labels)
+        elif state == "removed":
+            summary = short = (
+                f"{with_verb(names, 'is', 'are')} still {down_or_unreachable(view, now, names)}"
+            )
+        alarm = Finding(
+            "member-away",
+            impact,
+            nodes=tuple(names),
+            subcode=state,
+            summary=summary,
+            short=short,
         )
-    # Restarting or forgetting the nodes of another cluster could discard its data.
-    is_other_cluster = any(alarm.code == "other-cluster" for alarm in alarms)
-    has_master = architecture_of(view) != "masterless"
-    # Under a master, a finding's own step has priority, because it knows which data is the newest.
-    has_own_step = has_master and any(a.next_step and a.subcode != "voters-down" for a in alarms)
-    if not is_other_cluster and not has_own_step:
-        advice += _recovery_advice(view, now, alarms, has_master=has_master)
-    advice += certificate_advice(assess(view, now))
-    advice += request_advice(assess(view, now))
-    if len(view.nodes) == 1 and alarms and view.forgotten:
-        step = "The other members were forgotten, so start a new node with --join."
-        advice.append(AdviceStep(f"{step} {_IF_MISTAKEN}", (step,)))
-    elif len(view.nodes) == 1 and alarms:
-        check = f"If {next(iter(view.nodes))} should have joined other nodes, check --join and --cluster"
-        ports = "that their gossip ports are open for both TCP and UDP"
-        addition = "Otherwise, start another node with --join."
-        advice.append(AdviceStep(f"{check}, and {ports}. {addition}", (f"{check}.",)))
-    findings = list(assess_health(view, now).findings)
-    # In both cases, the restart is also the remedy for failed requests.
-    if _killed_in_demo(view, now) or assess_health(view, now).find_alarm("ring-options-differ"):
-        findings = [each for each in findings if each.code != "requests-failed"]
-    # The step for a lasting headline precedes those for its passing symptoms.
-    leading = [each.finding for each in assess_health(view, now).entries[:1] if each.rule.absorbs]
-    others = [each for each in findings if each not in leading]
-    first = [] if is_other_cluster else _keeper_advice(assess(view, now))
-    return [*first, *_notice_advice(leading), *advice, *_notice_advice(others)]
+        yield _with_next_step(assessment, alarm)
 
 
-def _keeper_advice(assessment: Assessment) -> list[AdviceStep]:
+def _with_next_step(assessment: Assessment, alarm: Finding) -> Finding:
+    """Add the step that brings back the absent members of an external system."""
+    view = assessment.view
+    if is_locally_managed(view):
+        stopped = [n for n in alarm.nodes if liveness(view, n, assessment.now) == "stopped"]
+        exited = [name for name in stopped if has_exited(view, name, assessment.now)]
+        paused = [name for name in stopped if name not in exited]
+        steps: list[str] = []
+        for verb, names in (("resume", paused), ("start", exited)):
+            if names:
+                steps.append(f"{verb} {joined(names)}")
+        return replace(alarm, next_step=" and ".join(steps))
+    is_explained = any(finding.alarm for finding in view.adapter_findings)
+    if alarm.subcode != "dead" or not assessment.is_external or is_explained:
+        return alarm
+    # A stopped process, a paused one and a blocked link look alike from here.
+    first_step = f"check the process and the log of {joined(alarm.nodes)}"
+    step = f"{first_step}; if the process is running, test the connection from a peer"
+    return replace(alarm, next_step=step, first_step=first_step)
+
+
+def member_state_text(state: str, names: list[NodeId], max_names: int | None = None) -> str:
+    """Describe members that share an unhealthy state, without a final period."""
+    max_names = max_names or len(names)
+    subject = with_verb(names, "is", "are", max_names)
+    if state in ("cut-off", "cut off"):
+        pronoun = singular_or_plural(names, "it", "them")
+        return f"{subject} running, but the other nodes cannot reach {pronoun}"
+    if state == "refusing":
+        disks = singular_or_plural(names, "its disk rejects", "their disks reject")
+        return f"{joined(names, max_names)} cannot store writes: {disks} them"
+    if state == "gone":
+        return f"{subject} down"
+    return f"{subject} {state}"
+
+
+def unhealthy_nodes_by_state(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
+    """Group the unhealthy members by their state: "cut-off" or one of `UNHEALTHY_STATES`."""
+    membership = member_agreement(view, now)
+    explained = nodes_reported_by_adapter(view, "member-away")
+    explained.update(nodes_with_failing_api(view, membership))
+    # These nodes respond to polls, and only a connection between them is missing.
+    explained |= nodes_reported_by_adapter(view, LINKS_MISSING).intersection(membership.observers)
+    by_state: dict[str, list[NodeId]] = {}
+    for name, state in node_states(view, now).items():
+        if state.word not in UNHEALTHY_STATES:
+            continue
+        if state.word in ("silent", "dead") and name in explained:
+            continue
+        by_state.setdefault("cut-off" if state.cut_off else state.word, []).append(name)
+    return by_state
+
+
+_HOW_TO_RESTART: Final = "with the same data directory, and read its log if it doesn't return"
+
+
+def keeper_advice(case: Case) -> list[AdviceStep]:
     """Return the step that brings back the nodes that might have the only copies of keys."""
+    assessment = case.assessment
     view, keepers = assessment.view, assessment.keepers
-    if not keepers:
+    if not keepers or case.has_other_cluster:
         return []
     if view.launcher and view.nodes.keys() >= set(keepers):
         return list(_restart_advice(assessment, keepers))
@@ -114,71 +164,14 @@ def _keeper_advice(assessment: Assessment) -> list[AdviceStep]:
     return [AdviceStep(text, shorter, action="restart", nodes=keepers)]
 
 
-def _notice_advice(findings: Sequence[Finding]) -> Iterator[AdviceStep]:
-    """Yield the remedies for slow or emptied nodes, failed requests and invalid requests."""
-    for finding in findings:
-        step = f"{capitalized(finding.next_step)}."
-        if finding.code in ("node-slow", "contact-unstable", "returned-empty", "disk-low"):
-            if finding.next_step:
-                yield AdviceStep(step, repeats_notice=True)
-        elif finding.subcode in ("seed", "former-seed"):
-            yield AdviceStep(step, repeats_notice=True)
-        elif finding.code == "requests-failed":
-            if not any(each.alarm for each in findings):
-                step = f"If that continues, {finding.next_step}."
-            # The cause names the latest key, which changes faster than a person reads.
-            shorter = (f"{finding.short}. {step}",)
-            text = f"{finding.impact} with {finding.cause}. {step}"
-            yield AdviceStep(text, shorter, repeats_notice=True)
-        elif finding.code == "requests-invalid":
-            text = f"For {finding.cause}, {finding.next_step}."
-            yield AdviceStep(text, (text, f"{finding.short}. {step}"), repeats_notice=True)
-
-
-def _storage_advice(assessment: Assessment) -> Iterator[AdviceStep]:
-    """Yield the steps for the running nodes that are no place for a write."""
-    for name, diagnosis in assessment.diagnoses.items():
-        node, side = assessment.view.nodes[name], assessment.side_of(name)
-        if diagnosis == "disk-error":
-            text = f"{name}: {describe_disk_failure(node)}."
-            yield AdviceStep(text, action="repair-disk", nodes=[name])
-        elif diagnosis == "disk-hung":
-            text = f"Check the disk of {name} (`dmesg`, `iostat -x`), and restart its host if the disk stays hung."
-            yield AdviceStep(text, action="repair-disk", nodes=[name])
-        elif diagnosis == "drained" and side is not None and not side.writable:
-            command = own_command("drain", "--undo", address_of(assessment.view, name))
-            text = f"{name} is drained, and stores no writes. To use it again, run {command}."
-            yield AdviceStep(text, action="undo-drain", nodes=[name])
-
-
-def describe_disk_failure(node: NodeView) -> str:
-    """Return the reason why a node's disk rejects writes, with the node's advice."""
-    cause = node.disk_cause
-    return node.refusal if node.refusal.startswith(cause) else cause
-
-
-def _recovery_advice(
-    view: ClusterView, now: int, alarms: Sequence[Finding], *, has_master: bool
-) -> Iterator[AdviceStep]:
+def absence_advice(case: Case) -> Iterator[AdviceStep]:
     """Yield advice on restoring the unavailable nodes, or on removing them permanently."""
-    states, reporting = node_states(view, now), member_agreement(view, now).observers
-    keepers = assess(view, now).keepers  # `_keeper_advice` has their first step.
-    misconfigured = {
-        name
-        for alarm in alarms
-        if alarm.code == "secrets-differ"
-        or alarm.subcode in ("secrets-differ", "udp-blocked", "old-version")
-        for name in alarm.nodes
-    }
-    unexplained = {name: state for name, state in states.items() if name not in misconfigured}
-    cut_off = [name for name, state in unexplained.items() if state.cut_off or state.lacks_peers]
-    symptom = member_state_text("cut-off", cut_off) if cut_off else "The network is split"
-    if conflict := find_forget_conflict(view, now):
-        yield from _forget_conflict_advice(conflict, has_master=has_master)
-    elif separated := cut_off or [n for n in _separated_nodes(view, now) if n in unexplained]:
-        step = _split_advice(view, now, separated, symptom)
-        yield step._replace(action="check-network", nodes=separated)
-    emptied = {name for alarm in alarms if alarm.code == "data-lost" for name in alarm.nodes}
+    if not case.allows_usual_repairs:
+        return
+    assessment = case.assessment
+    view, keepers = assessment.view, assessment.keepers  # `keeper_advice` has their first step.
+    states, reporting = node_states(view, assessment.now), assessment.membership.observers
+    unexplained, cut_off = unexplained_states(case), cut_off_nodes(case)
     hung = [name for name, state in states.items() if state.hung]
     if hung:
         verb = "is" if len(hung) == 1 else "are"
@@ -192,14 +185,14 @@ def _recovery_advice(
             action="resume",
             nodes=hung,
         )
-    if killed := [name for name in _killed_in_demo(view, now) if name not in keepers]:
+    if killed := [name for name in killed_in_demo(assessment) if name not in keepers]:
         yield _restart_step(view, killed, view.launcher)
         unexplained = {name: state for name, state in unexplained.items() if name not in killed}
     suspects = [n for n, s in unexplained.items() if s.word == "suspect" and n not in reporting]
     suspects = [name for name in suspects if name not in keepers]
     # On the launcher's machine, an exit would have closed the node's port.
     silent = [n for n in suspects if states[n].diagnosis == "silent" and not view.launcher]
-    exited = [name for name in suspects if _restart_command(assess(view, now), name)]
+    exited = [name for name in suspects if _restart_command(assessment, name)]
     if others := [name for name in suspects if name not in (*silent, *exited)]:
         yield AdviceStep(
             f"Check {joined(others, len(others))} with ps: resume a paused process with "
@@ -210,24 +203,32 @@ def _recovery_advice(
         )
     down = [name for name, state in unexplained.items() if state.word in ("dead", "removed")]
     lost = [name for name in down if name not in (*cut_off, *hung)]
-    can_restart = not emptied.issuperset(lost)
+    can_restart = not case.emptied.issuperset(lost)
     to_restart = set(silent + exited + (lost if can_restart else [])).difference(keepers)
-    to_restart.update(_irremovable_leavers(assess(view, now)))
-    yield from _restart_advice(assess(view, now), sorted_nodes(to_restart))
+    to_restart.update(_irremovable_leavers(assessment))
+    yield from _restart_advice(assessment, sorted_nodes(to_restart))
     lost += [name for name in keepers if name in states and states[name].word == "left"]
-    if emptied and not has_master:
-        yield from _empty_disk_advice(assess(view, now), alarms, sorted_nodes(emptied))
     if not lost:
         return
-    for node in assess(view, now).live_nodes:
+    for node in assessment.live_nodes:
         if node.waiting_on:
             yield AdviceStep(
                 f"Transfers to {node.name} wait for {node.waiting_on}.", applies_now=False
             )
-    if not has_master:
-        yield from _replacement_advice(assess(view, now), lost, can_restart=can_restart)
+    if assessment.architecture == "masterless":
+        yield from _replacement_advice(assessment, lost, can_restart=can_restart)
     else:
-        yield from _replacement_advice_with_master(assess(view, now), lost)
+        yield from _replacement_advice_with_master(assessment, lost)
+
+
+def unexplained_states(case: Case) -> dict[NodeId, NodeState]:
+    states = node_states(case.assessment.view, case.assessment.now)
+    return {name: state for name, state in states.items() if name not in case.misconfigured}
+
+
+def cut_off_nodes(case: Case) -> list[NodeId]:
+    states = unexplained_states(case)
+    return [name for name, state in states.items() if state.cut_off or state.lacks_peers]
 
 
 def _irremovable_leavers(assessment: Assessment) -> Sequence[NodeId]:
@@ -241,11 +242,12 @@ def _irremovable_leavers(assessment: Assessment) -> Sequence[NodeId]:
     return []
 
 
-def _killed_in_demo(view: ClusterView, now: int) -> list[NodeId]:
+def killed_in_demo(assessment: Assessment) -> list[NodeId]:
     """Return the nodes of the user's own demo or talk whose processes have exited."""
+    view = assessment.view
     if view.launcher not in DEMO_LAUNCHERS:
         return []
-    stopped = assess(view, now).nodes_with("stopped")
+    stopped = assessment.nodes_with("stopped")
     return [name for name in stopped if view.nodes[name].window_fails == REFUSES]
 
 
@@ -258,12 +260,6 @@ def _added_nodes(assessment: Assessment, names: Sequence[NodeId]) -> list[NodeId
     return []
 
 
-def _separated_nodes(view: ClusterView, now: int) -> list[NodeId]:
-    """Return the nodes that aren't on the largest side of a split."""
-    sides = sorted((side.nodes for side in assess(view, now).sides), key=len, reverse=True)
-    return [name for side in sides[1:] for name in side] + assess(view, now).unjoined
-
-
 def _with_addresses(view: ClusterView, names: Sequence[NodeId]) -> str:
     """List nodes with their gossip addresses, as in "n3 (10.0.0.3:7400)"."""
     labels: list[NodeId] = []
@@ -271,80 +267,6 @@ def _with_addresses(view: ClusterView, names: Sequence[NodeId]) -> str:
         address = view.nodes[name].gossip
         labels.append(NodeId(f"{name} ({address})") if address else name)
     return joined(labels, len(labels))
-
-
-def _forget_conflict_advice(conflict: ForgetConflict, *, has_master: bool) -> Iterator[AdviceStep]:
-    """Yield the steps for running nodes that a peer has forgotten. One group must start empty."""
-    forgetters = joined(conflict.forgetters, len(conflict.forgetters))
-    rejected = joined(conflict.rejected, len(conflict.rejected))
-    verb = "has" if len(conflict.forgetters) == 1 else "have"
-    cause = f"{forgetters} {verb} forgotten {rejected}"
-    if conflict.overruling and not has_master:
-        yield AdviceStep(f"{cause}, so the split can't heal.")
-        repair = (
-            f"Copy the keys that only {forgetters} {verb} to {conflict.overruling[0]}. Then restart "
-            f"{forgetters} with an empty data directory, and keep the old one. The steps are under "
-            '"Recover a forgotten majority" in the manual.'
-        )
-    else:
-        yield AdviceStep(f"{cause}, which can't rejoin with the old data, and might exit.")
-        repair = (
-            f"Move the clients of {rejected} to {conflict.forgetters[0]}, and repeat their recent "
-            "writes there. Also copy the older keys that are missing there, unless a client deleted "
-            f"them. Then restart {rejected} with a new, empty data directory, and keep the old one. "
-            f"{_IF_MISTAKEN}"
-        )
-    yield AdviceStep(repair, is_destructive=True)
-
-
-def _split_advice(
-    view: ClusterView, now: int, cut_off: Sequence[NodeId], symptom: str
-) -> AdviceStep:
-    """Return the likely causes of a split that no check explains, each with a way to check it."""
-    for name in member_agreement(view, now).observers:
-        if view.nodes[name].active_faults:
-            command = own_command("fault", "heal", "--everywhere", "--at", address_of(view, name))
-            return AdviceStep(
-                f"{symptom}. Injected faults are the likely cause. To end them, run {command}.",
-                (f"To end the injected faults, run {command}.", f"Run {command}."),
-            )
-    steady = [name for name in cut_off if not reports_stalls(view.nodes[name])]
-    if not steady:
-        longest = duration(max(view.nodes[name].recent.longest_lag_us for name in cut_off))
-        step = f"{joined(cut_off)} stalled for up to {longest}: check for {STALL_CAUSES}."
-        return AdviceStep(f"{symptom}. {step}", (step,))
-    addresses = ", ".join(view.nodes[name].gossip for name in steady)
-    test = f"TCP and UDP to {addresses} from another node"
-    firewall = f"a firewall on {gossip_ports_text(view, steady)}"
-    return AdviceStep(
-        f"{symptom}. The likely causes are {firewall} or a broken route (test {test}), a wrong "
-        "gossip address (compare it with the node's real address), or a different secret (compare "
-        "the files of --secret-file).",
-        (
-            f"Test {test}. Check the firewall, routes, gossip addresses and --secret-file.",
-            f"Test {test}, and check the firewall.",
-            "Check the firewall, routes, gossip addresses and secret.",
-        ),
-    )
-
-
-def _empty_disk_advice(
-    assessment: Assessment, alarms: Sequence[Finding], emptied: Sequence[NodeId]
-) -> Iterator[AdviceStep]:
-    yield AdviceStep(
-        f"Check the mounts and the --data option of {joined(emptied)} for the old data."
-    )
-    yield AdviceStep(
-        "If the old disks were only unmounted, stop all nodes, mount the disks, and restart all "
-        "nodes. Data that exists only on the new disks will be lost.",
-        is_destructive=True,
-    )
-    has_other_remedy = ("replicas-lost", "new-cluster", "holders-stopped")
-    if not any(alarm.subcode in has_other_remedy for alarm in alarms):
-        text = (
-            f"If the old disks are lost, run {accept_loss_command(assessment)} to clear this alert."
-        )
-        yield AdviceStep(text, is_destructive=True)
 
 
 def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[AdviceStep]:
@@ -542,3 +464,36 @@ def _empty_start_warning(assessment: Assessment, lost: Sequence[NodeId]) -> str:
         f"Reads of missing keys in {which} then fail until the other {others} back or removed, so first bring back "
         "every node that has its data."
     )
+
+
+_absence = partial(
+    Rule,
+    check=check_member_states,
+    severity="warning",
+    per_node=True,
+    part="cause",
+    kinds=Symptom.ABSENCE,
+    advice=(absence_advice,),
+)
+
+RULES: Final = (
+    _absence(
+        "member-away/cut-off",
+        description="A node is running, but can't reach any peer.",
+        severity="critical",
+    ),
+    _absence(
+        "member-away/gone",
+        description="A node's process has exited, and its peers have not noticed yet.",
+    ),
+    _absence("member-away/paused", description="A node's process is paused."),
+    _absence("member-away/suspect", description="A node is suspected by its peers."),
+    _absence(
+        "member-away/dead", description="A node has been declared dead, or has announced its stop."
+    ),
+    _absence("member-away/silent", description="A node doesn't respond to clients."),
+    _absence(
+        "member-away/removed",
+        description="A dead node has been removed from the ring, but has not been forgotten.",
+    ),
+)

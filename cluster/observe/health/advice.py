@@ -1,0 +1,55 @@
+"""Collects the steps that an operator can take for a masterless cluster, in any architecture.
+
+A rule names its advice, which takes the rank of the rule's finding. Advice also runs without such a
+finding, because a step can be due before the nodes agree that something has failed. Steps are derived
+only on request, because most frames don't show them.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.observe.health.advice_step import AdviceStep, Case
+from cluster.observe.health.findings import assess_health
+from cluster.observe.health.order import RULES
+from cluster.observe.health.rule import Advice
+from cluster.observe.state.assessment import assess
+from cluster.observe.state.system import engine_info
+from cluster.observe.view.model import ClusterView
+from cluster.values.observer.findings import Finding
+
+_ALL_ADVICE: Final = tuple(dict.fromkeys(advice for rule in RULES for advice in rule.advice))
+
+
+def operator_advice(view: ClusterView, now: int) -> list[str]:
+    """Return the full text of each step."""
+    return [step.text for step in advice_steps(view, now)]
+
+
+def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
+    """Return the steps in the order of their findings, with warnings first and last resorts last.
+
+    An external system has none, because its findings contain their next steps.
+    """
+    if engine_info(view) is not None:
+        return []
+    report, assessment = assess_health(view, now), assess(view, now)
+    # The step for a lasting headline precedes those for its passing symptoms.
+    lasting = [entry.finding for entry in report.entries[:1] if entry.rule.absorbs]
+    findings_by_advice: dict[Advice, list[Finding]] = {}
+    for entry in sorted(report.checked, key=lambda entry: entry.finding not in lasting):
+        for advice in entry.rule.advice:
+            findings_by_advice.setdefault(advice, []).append(entry.finding)
+    for advice in _ALL_ADVICE:
+        findings_by_advice.setdefault(advice, [])
+    alarms = [alarm for alarm in report.alarms if alarm.subcode != "seed"]
+    steps: list[AdviceStep] = []
+    for advice, findings in findings_by_advice.items():
+        steps += advice(Case(assessment, findings, alarms))
+    return sorted(steps, key=_urgency)
+
+
+def _urgency(step: AdviceStep) -> int:
+    if step.at_risk:
+        return 0
+    return 2 if step.is_destructive or not step.applies_now else 1

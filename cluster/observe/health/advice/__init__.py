@@ -1,1 +1,0 @@
-"""The steps that an operator can take for each finding."""

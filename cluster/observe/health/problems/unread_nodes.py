@@ -1,0 +1,279 @@
+"""Running members whose HTTP API fails, or that send no reports to this observer."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.client.failure_table import ADD_ROUTE, FAILURE_TABLE, has_responded, member_step
+from cluster.client.protocol import REQUIRES_TLS
+from cluster.config import SECOND
+from cluster.observe.health.advice_step import AdviceStep, Case
+from cluster.observe.health.rule import Rule
+from cluster.observe.health.silent_nodes import silent_nodes_finding
+from cluster.observe.health.statements import info_finding
+from cluster.observe.health.symptoms import Symptom
+from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.nodes.agreement import (
+    MemberViews,
+    is_live,
+    is_node_monitored,
+)
+from cluster.observe.state.nodes.diagnoses import has_failing_api
+from cluster.observe.state.nodes.liveness import liveness
+from cluster.observe.state.nodes.request_failures import member_failures
+from cluster.observe.state.nodes.stability import has_unstable_link
+from cluster.observe.state.system import is_inspected
+from cluster.observe.view.format import joined, with_verb
+from cluster.observe.view.model import ClusterView, NodeView
+from cluster.observe.wording.commands import address_of, own_command
+from cluster.observe.wording.finding_text import uncapitalize
+from cluster.runtime.http_api.http_client import HANGS, OVERLOADED, REFUSES
+from cluster.values.members import MemberState, NodeId
+from cluster.values.observer.findings import Finding
+from cluster.values.observer.request_failures import FailureKind, RequestFailure
+
+
+def check_http_apis(assessment: Assessment) -> Iterator[Finding]:
+    view = assessment.view
+    failing = nodes_with_failing_api(view, assessment.membership)
+    overloaded = [name for name in failing if view.nodes[name].window_fails == OVERLOADED]
+    encrypted = [name for name in failing if view.nodes[name].window_fails == REQUIRES_TLS]
+    if unreachable := [name for name in failing if name not in (*overloaded, *encrypted)]:
+        yield _failing_api_finding(assessment, unreachable)
+    if encrypted:
+        yield replace(
+            _failing_api_finding(assessment, encrypted),
+            next_step=_next_step("requires-tls"),
+            short_step="enable TLS on all nodes",
+        )
+    if overloaded:
+        yield replace(
+            _failing_api_finding(assessment, overloaded),
+            subcode="http-overloaded",
+            short=f"{with_verb(overloaded, 'has', 'have')} too many connections",
+            next_step=_next_step("overloaded"),
+            short_step="close idle connections",
+        )
+
+
+def _next_step(kind: FailureKind) -> str:
+    """Return the advice for a kind of failure as a clause. That advice must name no node."""
+    return uncapitalize(FAILURE_TABLE[kind].step, ()).removesuffix(".")
+
+
+def _failing_api_finding(assessment: Assessment, names: list[NodeId]) -> Finding:
+    view = assessment.view
+    impact, cause = _api_impact_and_cause(view, names, len(names))
+    short, _ = _api_impact_and_cause(view, names)
+    summary = failing_apis_text(view, names)
+    return Finding(
+        "member-away",
+        impact,
+        cause,
+        tuple(names),
+        subcode="http-fails",
+        summary=summary,
+        short=short,
+    )
+
+
+def nodes_with_failing_api(view: ClusterView, membership: MemberViews) -> list[NodeId]:
+    """Return the masterless nodes that are alive but whose HTTP API is failing."""
+    return [
+        name
+        for name, node in view.nodes.items()
+        if has_failing_api(view, name)
+        and membership.majority_state(name) is MemberState.ALIVE
+        and not node.cannot_respond
+    ]
+
+
+def failing_apis_text(view: ClusterView, names: list[NodeId], max_names: int = 5) -> str:
+    """Describe nodes whose HTTP APIs fail, without a final period.
+
+    If there are more than `max_names` nodes, they are counted instead of listed.
+    """
+    return ": ".join(_api_impact_and_cause(view, names, max_names))
+
+
+def _api_impact_and_cause(
+    view: ClusterView, names: list[NodeId], max_names: int = 5
+) -> tuple[str, str]:
+    """Return the impact and the cause of failing HTTP APIs."""
+    failures = {view.nodes[name].window_fails for name in names}
+    impact = f"{with_verb(names, 'is', 'are', max_names)} not serving clients"
+    if failures == {HANGS} and has_unstable_link(view, view.at, names):
+        impact = f"{joined(names, max_names)} might not be serving clients"  # Probes get lost.
+    if failures == {REQUIRES_TLS}:
+        impact = f"{with_verb(names, 'is', 'are', max_names)} not serving http:// clients"
+    if len(names) == 1:
+        symptom = api_failure_text(failures.pop())
+        return impact, f"its HTTP API {symptom}"
+    symptom = "refuse connections" if failures == {REFUSES} else "do not respond"
+    if failures == {OVERLOADED}:
+        symptom = "are overloaded with connections"
+    elif failures == {REQUIRES_TLS}:
+        symptom = "require TLS"
+    return impact, f"their HTTP APIs {symptom}"
+
+
+def api_failure_text(failure_code: str) -> str:
+    """Return the display text for a stored value of `NodeView.window_fails`."""
+    texts = {REFUSES: "refuses connections", HANGS: "accepts connections but does not respond"}
+    return texts.get(failure_code, failure_code)
+
+
+def check_silent_members(assessment: Assessment) -> Iterator[Finding]:
+    """Report the members that send no reports, although their peers consider them alive."""
+    view, membership = assessment.view, assessment.membership
+    if not assessment.is_calm or not membership.all_agree:
+        return
+    silent: list[NodeId] = []
+    stopped: list[NodeId] = []
+    for name, node in view.nodes.items():
+        if (
+            is_live(node, assessment.now)
+            or membership.majority_state(name) is not MemberState.ALIVE
+        ):
+            continue
+        if is_node_monitored(view, name):
+            silent.append(name)
+        elif liveness(view, name, assessment.now) == "stopped":
+            stopped.append(name)
+    if silent:
+        yield silent_nodes_finding(view, assessment.now, membership, silent)
+    if stopped:
+        short = f"{with_verb(stopped, 'has', 'have')} stopped"
+        text = f"{short}, and no sampled node has noticed yet"
+        yield info_finding("node-silent", text, short, subcode="unsampled", nodes=stopped)
+
+
+_DETECTION_US: Final = 10 * SECOND
+"""Microseconds within which the peers suspect a node that has stopped."""
+_KINDS_WITH_ALARM_STEP: Final[tuple[FailureKind, ...]] = ("expired", "overloaded", "requires-tls")
+"""The causes whose alarms already come with the step."""
+
+
+def request_advice(case: Case) -> Iterator[AdviceStep]:
+    """Yield one step for each cause of failed requests."""
+    assessment = case.assessment
+    failures = _failures_to_repair(assessment)
+    nodes: dict[FailureKind, list[NodeId]] = {}
+    for name, failure in failures.items():
+        nodes.setdefault(failure.kind, []).append(name)
+    for kind, names in nodes.items():
+        text = member_step(kind, joined(names), [failures[name].address for name in names])
+        # A refusal without an alarm comes from an address that might be valid only on another host.
+        has_alarm = any(assessment.view.nodes[name].window_fails for name in names)
+        if kind in ("unreachable", "refused") and not has_alarm:
+            yield _route_step(assessment, names, text)
+        elif text:
+            yield AdviceStep(text)
+
+
+def _failures_to_repair(assessment: Assessment) -> dict[NodeId, RequestFailure]:
+    view = assessment.view
+    failures = member_failures(view, assessment.membership)
+    for name in assessment.nodes_with("unread"):
+        node = view.nodes[name]
+        if name not in failures and not node.window_fails:  # No attempt has had any result.
+            failures[name] = RequestFailure("unreachable", node.window or name)
+    return {
+        name: failure
+        for name, failure in failures.items()
+        if failure.kind not in _KINDS_WITH_ALARM_STEP
+        and (has_responded(failure) or _is_silence_unexplained(assessment, name))
+    }
+
+
+def _is_silence_unexplained(assessment: Assessment, name: NodeId) -> bool:
+    """Return whether requests that get no response need a step of their own."""
+    view = assessment.view
+    if view.launcher or not is_inspected(view) or has_unstable_link(view, assessment.now, (name,)):
+        return False
+    # A node that has just stopped reporting had a route. Its peers will soon show whether it has failed.
+    is_reporting = name in assessment.membership.observers
+    return is_reporting or view.nodes[name].reported_at < assessment.now - _DETECTION_US
+
+
+def _route_step(assessment: Assessment, names: list[NodeId], check: str) -> AdviceStep:
+    if retry := _other_address_step(assessment, names):
+        check = f"{retry} If that fails too, {check[0].lower()}{check[1:]}"
+    return AdviceStep(f"{check} {ADD_ROUTE}", action="open-route", nodes=names)
+
+
+def _other_address_step(assessment: Assessment, unread: Sequence[NodeId]) -> str:
+    """Return the step for members that `status` might not have contacted, or an empty string.
+
+    `status` contacts only the members that the node at the given address lists.
+    """
+    view, observers = assessment.view, assessment.membership.observers
+    for name in unread:
+        listing = [each for each in observers if _lists(view.nodes[each], name)]
+        if 0 < len(listing) < len(observers):
+            names = joined([each for each in unread if _lists(view.nodes[listing[0]], each)])
+            command = own_command("status", address_of(view, listing[0]))
+            return f"Not every node lists {name} as a member. To read {names}, run {command}."
+    return ""
+
+
+def _lists(observer: NodeView, name: NodeId) -> bool:
+    belief = observer.beliefs.get(name)
+    return belief is not None and belief.state is not MemberState.LEFT
+
+
+_not_polled = partial(Rule, check=check_silent_members, severity="info", kinds=Symptom.UNREAD_NODE)
+
+RULES: Final = (
+    Rule(
+        "member-away/http-fails",
+        check_http_apis,
+        "critical",
+        "A node is alive according to its peers, but its HTTP API refuses connections, doesn't "
+        "respond, or requires TLS that the command doesn't use.",
+        explains=Symptom.UNREAD_NODE,
+        part="cause",
+        advice=(request_advice,),
+    ),
+    Rule(
+        "member-away/http-overloaded",
+        check_http_apis,
+        "critical",
+        "A node rejects every request, because it has too many HTTP connections.",
+        explains=Symptom.UNREAD_NODE,
+        part="cause",
+    ),
+    Rule(
+        "node-silent",
+        check_silent_members,
+        "info",
+        "A node is alive according to its peers, but masterless receives no reports from it.",
+        explains=Symptom.ABSENCE | Symptom.RECOVERED,
+        replaces=("false-alarm", "nodes-agree"),
+        tone="warn",
+        per_node=True,
+        subcodes={
+            "http-unreachable": "Requests from here to the node's HTTP API fail. The text gives the cause.",
+            "reports-late": "The node is connected, but has not reported recently.",
+            "unsampled": "A node outside the sample has stopped.",
+            "refused-unnoticed": "The node refuses connections, and no peer has noticed yet.",
+            "refused": "The node has refused connections for a long time, and its peers still consider it alive.",
+            "auth": "The node rejects the credentials.",
+            "stopped-answering": "The node has stopped responding to polls.",
+            "never-answered": "The node has never responded to a poll.",
+            "slow": "The node responds to polls slowly.",
+        },
+        kinds=Symptom.UNREAD_NODE,
+        advice=(request_advice,),
+    ),
+    _not_polled("node-silent/booting", description="The node isn't polled until it has started."),
+    _not_polled("node-silent/out-of-reach", description="The node can't be reached from here."),
+    _not_polled(
+        "node-silent/large-cluster", description="The cluster is too large to poll every node."
+    ),
+    _not_polled("node-silent/not-polled", description="The node's address was not specified."),
+)
