@@ -20,7 +20,6 @@ from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.state.observed import skipped_text
 from cluster.observe.view.format import StatusLine, counted, joined
 from cluster.observe.view.model import ClusterView
-from cluster.observe.wording.commands import any_address, own_command
 from cluster.observe.wording.finding_text import as_listed, describe_finding, uncapitalize
 from cluster.observe.wording.layout import format_table_to_fit, format_time, wrap_lines
 from cluster.observe.wording.small_rings import no_partitions_text
@@ -52,22 +51,32 @@ def status_text(report: Status, width: int | None = None, summary: Sequence[str]
     summary = summary or [report.verdict]
     lines = wrap_lines([*_format_outage_prediction(report), *summary], width)
     if report.nodes:
+        lines += wrap_lines(_advice_lines(report, " ".join(summary)), width)
         lines += format_table_to_fit(_node_rows(report), width)
-        lines += wrap_lines(
-            [*_footer_lines(report), *_external_system_lines(report, " ".join(summary))], width
-        )
+        lines += wrap_lines([*_footer_lines(report), *_external_system_lines(report)], width)
     return lines
 
 
 def with_applicable_advice(report: Status, view: ClusterView, now: int) -> Status:
-    """Prepare a report for `status_text`: keep the steps that apply now, and count the other steps."""
+    """Prepare a report for `status_text`, whose advice never begins with a last resort."""
     steps = advice_steps(view, now)
-    advice = [step.text for step in applicable_steps(steps)]
-    if omitted := len(steps) - len(advice):
-        count = counted(omitted, "more step")
-        command = own_command("status", any_address(view, now), "--json")
-        advice.append(f"For a node that doesn't return, {command} has {count} under `advice`.")
-    return replace(report, advice=advice)
+    return replace(report, advice=[step.text for step in steps] if applicable_steps(steps) else [])
+
+
+def _advice_lines(report: Status, already_printed: str) -> list[str]:
+    """Return the lines that follow the verdict: the causes and the steps that it lacks."""
+    if report.architecture is not None:
+        own_steps = [f"{each.text}." for each in report.reasons if each.cause and each.next_step]
+        return [f"- {step}" for step in (*own_steps, *report.advice)]
+    lines: list[str] = []
+    for reason in report.reasons:
+        if any(part not in already_printed for part in (reason.cause, reason.next_step)):
+            lines += _reason_lines(reason)
+    for notice in report.notices:
+        is_printed = notice.impact in already_printed and notice.next_step in already_printed
+        if notice.next_step and not is_printed:
+            lines.append(f"{notice.text}.")
+    return lines
 
 
 def _format_outage_prediction(report: Status) -> list[str]:
@@ -136,10 +145,8 @@ def summary_lines(view: ClusterView, now: int, line: StatusLine | None = None) -
     return lines
 
 
-def _external_system_lines(report: Status, already_printed: str) -> list[str]:
-    """Return the lines about an external system's rings, groups and named processes, followed by the
-    findings whose details are missing from the text that is already `already_printed`.
-    """
+def _external_system_lines(report: Status) -> list[str]:
+    """Return the lines about an external system's rings, groups and named processes."""
     if report.architecture is not None:
         return []
     named_rings = sorted(
@@ -157,18 +164,6 @@ def _external_system_lines(report: Status, already_printed: str) -> list[str]:
             list(format_link_backlogs(report.traffic, report.hint_unit)), "link", "status --json"
         ),
         *format_recoveries(report.recoveries),
-        *(
-            line
-            for reason in report.reasons
-            if any(part not in already_printed for part in (reason.cause, reason.next_step))
-            for line in _reason_lines(reason)
-        ),
-        *(
-            f"{notice.text}."
-            for notice in report.notices
-            if notice.next_step
-            and any(part not in already_printed for part in (notice.impact, notice.next_step))
-        ),
     ]
 
 
@@ -194,9 +189,6 @@ def _footer_lines(report: Status) -> list[str]:
     if report.without is None:
         lines += [f"Warning: {each.text}." for each in report.notices if each.word == "caveat"]
         lines += [f"{text}." for text in report.assumptions if not report.reasons]
-    if report.architecture is not None:
-        lines += [f"{each.text}." for each in report.reasons if each.cause and each.next_step]
-    lines += report.advice
     lines += [
         f"active faults on {node.name}: {'; '.join(node.faults)}"
         for node in report.nodes

@@ -210,11 +210,6 @@ def absence_advice(case: Case) -> Iterator[AdviceStep]:
     lost += [name for name in keepers if name in states and states[name].word == "left"]
     if not lost:
         return
-    for node in assessment.live_nodes:
-        if node.waiting_on:
-            yield AdviceStep(
-                f"Transfers to {node.name} wait for {node.waiting_on}.", applies_now=False
-            )
     if assessment.architecture == "masterless":
         yield from _replacement_advice(assessment, lost, can_restart=can_restart)
     else:
@@ -357,11 +352,6 @@ def _replacement_advice(
 ) -> Iterator[AdviceStep]:
     forget = _forget_advice(assessment, sorted_nodes(lost))
     if can_restart:
-        yield AdviceStep(
-            "If a node then reports that its data.mdb is damaged, follow the steps in that message "
-            "to rebuild the node.",
-            applies_now=False,
-        )
         step = "If a node has lost its disk, start it with an empty data directory."
         yield AdviceStep(
             f"{step} {_empty_start_warning(assessment, lost)}".strip(), applies_now=False
