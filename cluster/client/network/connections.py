@@ -10,8 +10,10 @@ import asyncio
 import errno
 import os
 import socket
+from concurrent.futures import Future
 from contextlib import suppress
 from ssl import SSLContext
+from threading import Thread
 from typing import Any, Final
 
 from cluster.client.network.connection_log import current_connection_log
@@ -65,6 +67,27 @@ async def resolve_host(host: str) -> frozenset[str]:
     """Return the host and its IP addresses. Return only the host if a route resolves names."""
     infos = [] if current_route() else await _getaddrinfo(host, 0)
     return frozenset((host, *(str(info[4][0]) for info in infos)))
+
+
+async def look_up_detached(host: str) -> None:
+    """Look up a name on this machine, and raise OSError or UnicodeError if it doesn't resolve.
+
+    The lookup has a daemon thread of its own, because a process that exits waits for the threads of
+    its event loop, and an unresponsive resolver blocks those for ten seconds or more.
+    """
+    result: Future[None] = Future()
+    result.set_running_or_notify_cancel()
+
+    def look_up() -> None:
+        try:
+            socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)
+        except (OSError, UnicodeError) as error:
+            result.set_exception(error)
+        else:
+            result.set_result(None)
+
+    Thread(target=look_up, name="name lookup", daemon=True).start()
+    await asyncio.wrap_future(result)
 
 
 async def open_direct_socket(host: str, port: int) -> socket.socket:

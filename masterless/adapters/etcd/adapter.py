@@ -44,6 +44,7 @@ from cluster.values.members import NOBODY, Address, MemberState, NodeId
 from cluster.values.observer.findings import OUT_OF_REACH, Finding
 from cluster.values.observer.observed import SkippedCheck
 from cluster.values.snapshot import EngineInfo, FollowedMaster, RingTable, SystemTraits
+from masterless.adapters.client_addresses import NameChecker
 from masterless.adapters.etcd.client import (
     FIRST_REQUEST_TIMEOUT_S,
     REQUEST_TIMEOUT_S,
@@ -53,6 +54,11 @@ from masterless.adapters.etcd.client import (
     EtcdMember,
     EtcdSession,
     learner_error,
+)
+from masterless.adapters.etcd.client_urls import (
+    CLIENT_URL_STEP,
+    advertised_addresses,
+    check_client_urls,
 )
 from masterless.adapters.etcd.diagnoses import DIAGNOSES
 from masterless.adapters.etcd.health.availability import CHECK_PEER_URLS
@@ -122,6 +128,7 @@ class EtcdAdapter(PollingAdapter[EtcdMember]):
         self._cluster_id = 0
         """The ID of the inspected cluster. It stays the same while any of its members responds."""
         self._peer_certificates = PeerCertificateReader()
+        self._host_names = NameChecker(CLIENT_URL_STEP)
         self._health = EtcdHealthChecker()
         self._result = PollResult({}, {}, {}, frozenset(), 0)
         """The combined responses of the last poll."""
@@ -207,13 +214,18 @@ class EtcdAdapter(PollingAdapter[EtcdMember]):
         log = self._health.log
         measuring |= bool(result.answers) and log.is_measuring
         evidence = result.quorum_evidence(log.replicas.values(), log.applying_slowly)
+        advertised = advertised_addresses(result) if result.answers else []
+        findings += (
+            *check_moved_members(result, endpoints),
+            *check_client_urls(result, advertised),
+        )
         poll = Poll(
             at,
             every_us,
             {row.name: row for row in rows},
             {name: error.detail for name, error in silent.items()},
             replace(self.info, every_us=every_us),
-            (*findings, *check_moved_members(result, endpoints), *unreachable),
+            (*findings, *unreachable),
             unsettled or is_early or is_waiting or measuring,
             unsettled and (not result.leader or result.leader in result.hung),
             failures={name: error.kind for name, error in silent.items()},
@@ -222,6 +234,7 @@ class EtcdAdapter(PollingAdapter[EtcdMember]):
             evidence=evidence if result.answers else None,
             pending=self._health.unconfirmed_findings if result.answers else (),
         )
+        poll = self._host_names.add_checks(poll, advertised)
         return await self._peer_certificates.add_checks(poll, result)
 
     def _is_in_other_cluster(self, member: EtcdMember) -> bool:
@@ -483,6 +496,7 @@ class EtcdAdapter(PollingAdapter[EtcdMember]):
     async def close(self) -> None:
         await cancel_and_wait(*(task for _, task in self._peer_probes.values()))
         await self._peer_certificates.close()
+        await self._host_names.close()
         await super().close()
         await self._session.close()
 

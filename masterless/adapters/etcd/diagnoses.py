@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.observe.polling.diagnoses import Diagnosis, DiagnosisTable, Section
+from masterless.adapters.client_addresses import LOCAL_ADDRESS, SHARED_ADDRESS, UNRESOLVED
 
 _ETCD: Final = Section(
     "etcd",
@@ -175,6 +176,9 @@ _ETCD: Final = Section(
             "none",
             "A database has reached 80% of its quota. The suffix names the remedy.",
         ),
+        LOCAL_ADDRESS,
+        SHARED_ADDRESS,
+        UNRESOLVED,
     ),
 )
 DIAGNOSES: Final = DiagnosisTable(_ETCD)

@@ -38,6 +38,7 @@ from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import EngineInfo, SystemTraits
+from masterless.adapters.client_addresses import Announcement, NameChecker
 from masterless.adapters.redis.client import (
     PASSWORD_FILE,
     PollPlan,
@@ -60,6 +61,12 @@ from masterless.adapters.redis.reachability import (
     outage_of,
     redis_error_of,
     untried_password_checks,
+)
+from masterless.adapters.redis.redirects import (
+    SHARED_ENDPOINT,
+    UNRESOLVED_STEP,
+    check_shared_endpoints,
+    redirect_targets,
 )
 from masterless.adapters.redis.replies import PAUSE_PROBE, NodeEntry
 from masterless.adapters.redis.rows import PolledNodeBuilder, product_name
@@ -97,6 +104,8 @@ class RedisAdapter(PollingAdapter[RedisServer]):
         self._rows = PolledNodeBuilder()
         self._reachability = ReachabilityChecker()
         self._health = RedisHealthChecker()
+        self._host_names = NameChecker(UNRESOLVED_STEP)
+        self._redirect_targets: list[Announcement] = []
         self._members: list[RedisServer] = []
         """The working primary nodes that belong to the cluster."""
         self._outsider_findings: tuple[Finding, ...] = ()
@@ -175,9 +184,14 @@ class RedisAdapter(PollingAdapter[RedisServer]):
             # A late node's previous reply applies until the poller marks its request as overdue.
             self._last_poll = self._run_health_checks(self._members, now)
         info = replace(self.info, every_us=every_us)
-        return replace(
+        poll = replace(
             self._last_poll, at=clock.now(), every_us=every_us, rows=rows, engine_info=info
         )
+        return self._host_names.add_checks(poll, self._redirect_targets)
+
+    async def close(self) -> None:
+        await self._host_names.close()
+        await super().close()
 
     def _update_members(self) -> None:
         """Determine which nodes are cluster members and which are standalone nodes, after a change.
@@ -241,10 +255,20 @@ class RedisAdapter(PollingAdapter[RedisServer]):
         # Only the logins with the latest password can be compared with each other.
         earlier_logins = {n: e for n, e in by_name.items() if self._password.is_untried(e.address)}
         logins = {name: e for name, e in by_name.items() if name not in earlier_logins}
+        names = self._rows.names.by_id
+        self._redirect_targets = redirect_targets(servers, names)
+        candidates = [
+            *map(CandidateFinding, check_passwords(logins, self._options)),
+            *check_shared_endpoints(self._redirect_targets, servers, names),
+        ]
         findings, unsettled = self._health.check(
-            self._health_check_inputs(servers), self._rows.names.by_id, self._rows.last_masters, at, outages,
-            [CandidateFinding(finding) for finding in check_passwords(logins, self._options)],
-        )  # fmt: skip
+            self._health_check_inputs(servers),
+            names,
+            self._rows.last_masters,
+            at,
+            outages,
+            candidates,
+        )
         findings = explain_moved_nodes(findings, by_name, servers)
         undecided = self._plan.undecided = self._health.offsets.undecided
         for endpoint in endpoints:
@@ -267,7 +291,6 @@ class RedisAdapter(PollingAdapter[RedisServer]):
         }
         for name in self._rows.removed:
             errors[name] = PollError("other", f"{name} was removed from the cluster")
-        names = self._rows.names.by_id
         read = {
             names[e.id]: e.reply for e in endpoints if e.id in names and e.reply and not e.error
         }
@@ -340,7 +363,7 @@ class RedisAdapter(PollingAdapter[RedisServer]):
             if f.code == "queries-refused"
             and f.nodes
             and not f.must_start
-            and f.subcode != NO_ENDPOINT
+            and f.subcode not in (NO_ENDPOINT, SHARED_ENDPOINT)
         )
         outage = next(refused, None)
         if outage != self._outage[0]:

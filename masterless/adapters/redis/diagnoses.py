@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.observe.polling.diagnoses import Diagnosis, DiagnosisTable, Section
+from masterless.adapters.client_addresses import SHARED_ADDRESS, UNRESOLVED
 from masterless.adapters.redis.slots import OUTAGE_TEXT
 
 _REDIS: Final = Section(
@@ -357,6 +358,14 @@ _REDIS: Final = Section(
             "affected",
             "The target of a migration is dead, and the source still redirects clients to it.",
         ),
+        Diagnosis(
+            "queries-refused",
+            ("shared-endpoint",),
+            "affected",
+            "Several masters announce the same address, so redirects reach the wrong one.",
+        ),
+        SHARED_ADDRESS,
+        UNRESOLVED,
     ),
     note="A `*` stands for a suffix that names the first action in `next_step`, such as "
     "`-start`, `-takeover` or `-resume`. A final `-unnoticed` means that the peers still "

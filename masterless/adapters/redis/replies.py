@@ -462,8 +462,12 @@ class ReplicationOffset(Struct, frozen=True):
     """Either "online", "loading" or "fail"."""
     offset: int
     """Bytes of the replication stream that a replica has received, or that a master has sent."""
-    has_endpoint: bool = True
-    """False if the reporting node gives clients "?" as this node's host."""
+    endpoint: str | None = None
+    """The host that the reporting node gives clients for this node, or None if it wasn't read."""
+
+    @property
+    def has_endpoint(self) -> bool:
+        return self.endpoint != "?"
 
 
 def _flat_list_to_dict(reply: object) -> dict[str, object]:
@@ -485,8 +489,9 @@ def parse_shard_offsets(reply: object) -> dict[str, ReplicationOffset]:
         for item in map(_flat_list_to_dict, _as_list(_flat_list_to_dict(shard).get("nodes"))):
             offset = item.get("replication-offset")
             if isinstance(offset, int) and 0 <= offset < _OFFSET_MAX:
+                host = str(item["endpoint"] or "")[:256] if "endpoint" in item else None
                 offsets[str(item.get("id", ""))[:40]] = ReplicationOffset(
-                    str(item.get("health", ""))[:16], offset, item.get("endpoint") != "?"
+                    str(item.get("health", ""))[:16], offset, host
                 )
     return offsets
 

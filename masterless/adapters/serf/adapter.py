@@ -37,6 +37,7 @@ from masterless.adapters.serf.health import (
     find_duplicate_names,
     find_moved_agents,
     find_renamed_agents,
+    find_shared_addresses,
     find_unjoined_agents,
     find_wildcard_agents,
     identify_and_diagnose_agents,
@@ -122,10 +123,13 @@ class SerfAdapter(PollingAdapter[PolledNode]):
         logs, now_s = {a.name: a.warnings for a in agents}, asyncio.get_running_loop().time()
         keys_differ = any(log.recent("key", KEY_RECENT_S, now_s) for log in logs.values())
         unjoined = find_unjoined_agents(replies, encrypted, keys_differ=keys_differ)
-        for finding in (*unjoined, *find_duplicate_names(agents), *find_moved_agents(replies)):
+        shared = list(find_shared_addresses(agents))
+        conflicts = (*shared, *find_duplicate_names(agents))
+        for finding in (*conflicts, *unjoined, *find_moved_agents(replies)):
             yield CandidateFinding(finding, JOINS_US)
         yield from map(CandidateFinding, find_renamed_agents(replies))
-        blocked = list(find_blocked_udp(logs, replies, now_s))
+        # An agent ignores the UDP probes for another agent, but accepts those over TCP.
+        blocked = [] if shared else list(find_blocked_udp(logs, replies, now_s))
         unreached = {name for finding in blocked for name in finding.nodes}
         yield from map(CandidateFinding, list(find_wildcard_agents(replies, unreached)) or blocked)
 

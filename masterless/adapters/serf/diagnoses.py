@@ -79,6 +79,12 @@ _SERF: Final = Section(
             "affected",
             "An agent advertises an address such as `0.0.0.0`, at which its peers can't reach it.",
         ),
+        Diagnosis(
+            "links-missing",
+            ("shared-address",),
+            "affected",
+            "Several running agents advertise the same gossip address.",
+        ),
     ),
 )
 DIAGNOSES: Final = DiagnosisTable(_SERF)

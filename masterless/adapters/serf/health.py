@@ -130,6 +130,26 @@ def find_duplicate_names(agents: Iterable[SerfAgent]) -> Iterator[Finding]:
             )
 
 
+def find_shared_addresses(agents: Iterable[SerfAgent]) -> Iterator[Finding]:
+    """Yield a finding for each gossip address that several running agents advertise. Probes and
+    queries for all of them reach at most one. `find_wildcard_agents` covers wildcard addresses.
+    """
+    pairs = {(agent.gossip_address, agent.name) for agent in agents if agent.gossip_address}
+    for address, names in group_pairs(sorted(pairs)).items():
+        if len(names) > 1 and not is_wildcard(host_of(address)):
+            short_step = "give each its own -advertise address"
+            yield Finding(
+                "links-missing",
+                f"Peers can reach at most one of {joined(names)}",
+                f"they advertise the same address, {address}",
+                tuple(names),
+                next_step=f"{short_step}, and restart the agents that you change",
+                short_cause="they advertise the same address",
+                short_step=short_step,
+                subcode="shared-address",
+            )
+
+
 def find_moved_agents(replies: Mapping[NodeId, PolledNode]) -> Iterator[Finding]:
     """Yield a notice about running agents that peers list as failed at another gossip address."""
     own = {

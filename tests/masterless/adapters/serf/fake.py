@@ -12,6 +12,7 @@ from masterless.adapters.serf.replies import MSGPACK
 from tests.support.loopback import TcpServer, never_respond
 
 BODIES = ("handshake", "auth", "monitor", "get-coordinate")
+DEFAULT_PORTS = {f"s{number}": 7936 + 10 * number for number in range(1, 6)}
 
 
 class Agent:
@@ -22,7 +23,7 @@ class Agent:
         self.states: dict[str, str] = {}
         """The status of each member that is not alive."""
         self.ports: dict[str, int] = {}
-        """The gossip port of each member. By default, all members use one port."""
+        """The gossip port of each member. By default, it follows from the member's name."""
         self.encrypted = False
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -40,17 +41,19 @@ class Agent:
                 if not self.error:
                     writer.write(self._body(command))
 
+    def _port_of(self, name: str) -> int:
+        return self.ports.get(name, DEFAULT_PORTS.get(name, 7946))
+
     def _body(self, command: str) -> bytes:
         if command == "members":
             responses = {
                 "Status": "alive",
                 "Addr": [127, 0, 0, 1],
-                "Port": 7946,
                 "Tags": {"role": "web"},
             }
             members = [
                 {"Name": n, **responses}
-                | {"Status": self.states.get(n, "alive"), "Port": self.ports.get(n, 7946)}
+                | {"Status": self.states.get(n, "alive"), "Port": self._port_of(n)}
                 for n in self.members
             ]
             return encode({"Members": members})

@@ -232,3 +232,15 @@ def test_unjoined_agent_gets_a_join_command(scenario: str) -> None:
     (finding,) = view.adapter_findings
     assert finding.next_step.endswith(f"={view.nodes[NodeId('s3')].window} 127.0.0.1:7946")
     assert finding.ongoing == (scenario == "restarted alone")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("port", "blamed"), [(7001, [("n1", "n2")]), (7002, [])])
+async def test_agents_that_advertise_one_address_are_reported(port: int, blamed: list) -> None:
+    one, other = Agent("n1", "n1", "n2"), Agent("n2", "n1", "n2")
+    one.ports = other.ports = {"n1": 7001, "n2": port}
+    async with one.up() as first, other.up() as second:
+        result = await read_cluster(f"{first},{second.removeprefix('serf://')}")
+    assert [
+        f.nodes for f in result.view.adapter_findings if f.subcode == "shared-address"
+    ] == blamed

@@ -80,7 +80,7 @@ FINDINGS = {
     "failed": [],
     "duplicate name": [
         {
-            "impact": "2 agents are named s2, at 127.0.0.1:7946 and 127.0.0.1:7947",
+            "impact": "2 agents are named s2, at 127.0.0.1:7947 and 127.0.0.1:7956",
             "next_step": "restart one with a different -node, because agent names must be unique",
             "short_step": "restart one with a different -node",
         }
