@@ -13,7 +13,8 @@ The client sends only the commands in `ALLOWED`:
   write. It is part of a survey, unless the client logs in as another user.
 - `CLUSTER LINKS` gives the send queues of the cluster bus. It follows a survey unless `INFO` shows
   that the queues are small.
-- `CLIENT LIST` is sent if clients might be paused and the server doesn't report that itself.
+- `CLIENT LIST` is sent if clients might be paused and the server doesn't report that itself. It also
+  dates a master's last sync, once per connection, if the master has counted several syncs.
 - `PFCOUNT` is sent once after each `CLIENT PAUSE`, on a second connection (see `pause_probe`).
 - `CONFIG GET` is sent if a master requires a minimum number of replicas. The default user also
   reads `save` and `cluster-preferred-endpoint-type` in a survey, and the election settings of a
@@ -52,6 +53,9 @@ from masterless.adapters.redis.health.rejections import MAY_WRITE, MIN_REPLICAS
 from masterless.adapters.redis.pause_probe import KEY_PREFIX, WritePauseProbe
 from masterless.adapters.redis.replies import (
     CLIENTS_MAX,
+    FULL_SYNCS,
+    LINKED_AT_UPTIME,
+    PARTIAL_SYNCS,
     PAUSE_PROBE,
     SAVE_POINTS,
     InfoFields,
@@ -68,6 +72,7 @@ from masterless.adapters.redis.replies import (
     pause_fields_from_client_list,
     peers_with_unanswered_ping,
     total_client_calls,
+    youngest_client_age_s,
 )
 
 ALLOWED: Final = frozenset(
@@ -112,6 +117,7 @@ _REPLICATION: Final = ("INFO", "replication")
 _SHARDS: Final = ("CLUSTER SHARDS",)
 _LINKS: Final = ("CLUSTER LINKS",)
 _CLIENTS: Final = ("CLIENT LIST", "TYPE", "normal")
+_REPLICA_CLIENTS: Final = ("CLIENT LIST", "TYPE", "replica")
 _SAVE: Final = ("CONFIG GET", SAVE_POINTS)
 _ENDPOINT_TYPE: Final = ("CONFIG GET", "cluster-preferred-endpoint-type")
 _DRY_RUN: Final = ("ACL DRYRUN", "default", "SET", KEY_PREFIX, "0")
@@ -193,6 +199,7 @@ class RedisServer:
         self._settings: dict[str, str] = {}
         self._save_points: dict[str, str] = {}
         self._permissions: dict[str, str] = {}
+        self._last_link: dict[str, str] | None = None
         self._counters: dict[str, tuple[int, float]] = {}
         """The last value of each counter in `rates`, and the time at which it was read."""
         self._last_pause: tuple[float, dict[str, str]] = 0.0, {}
@@ -335,6 +342,9 @@ class RedisServer:
             lookups = (int_or_zero(info.get(f"keyspace_{kind}", "")) for kind in ("hits", "misses"))
             self._update_rate("lookups", sum(lookups), now_s)
             info |= await self._detect_write_pause_info(info, now_s)
+            if self._last_link is None:
+                self._last_link = await self._fetch_last_link(info)
+            info |= self._last_link
             if not self._plan.is_slow() or _CLUSTER_INFO in replies:
                 self._settings = await self._fetch_settings(info)
             info |= self._settings | self._save_points | self._permissions | self._cluster_info
@@ -382,6 +392,19 @@ class RedisServer:
             if pause := pause_fields_from_client_list(str(reply)):
                 self._last_pause = now_s, pause
         return self._last_pause[1] if now_s - self._last_pause[0] < PAUSE_LINGER_S else {}
+
+    async def _fetch_last_link(self, info: InfoFields) -> dict[str, str]:
+        """Fetch the time at which a master's newest replica connected, unless its syncs are few."""
+        syncs = max(int_or_zero(info.get(name, "")) for name in (FULL_SYNCS, PARTIAL_SYNCS))
+        replicas = int_or_zero(info.get("connected_slaves", ""))
+        is_crowded = int_or_zero(info.get("connected_clients", "")) > CLIENTS_MAX
+        if not self.lines or not replicas or syncs <= 2 * replicas or is_crowded:
+            return {}
+        age_s = youngest_client_age_s(str(await self._execute_optional(_REPLICA_CLIENTS)))
+        if age_s is None:
+            return {}
+        uptime_s = int_or_zero(info.get("uptime_in_seconds", ""))
+        return {LINKED_AT_UPTIME: str(max(0, uptime_s - age_s))}
 
     async def _fetch_settings(self, info: InfoFields) -> dict[str, str]:
         """Fetch the minimum number of replicas if `INFO` shows that a master has one, and the
@@ -493,6 +516,7 @@ class RedisServer:
         """
         connection, self._connection = self._connection, None
         self._info_at, self.survey = -inf, -1
+        self._last_link = None
         self._unsupported.clear()
         self._pause_probe.close()
         if connection is not None:

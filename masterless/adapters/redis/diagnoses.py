@@ -366,6 +366,18 @@ _REDIS: Final = Section(
         ),
         SHARED_ADDRESS,
         UNRESOLVED,
+        Diagnosis(
+            "unstable",
+            ("reconnects",),
+            "none",
+            "A replica keeps reconnecting to its master, with a partial sync each time.",
+        ),
+        Diagnosis(
+            "unstable",
+            ("earlier",),
+            "none",
+            "A master has counted many syncs, and the last one was at most five minutes ago.",
+        ),
     ),
     note="A `*` stands for a suffix that names the first action in `next_step`, such as "
     "`-start`, `-takeover` or `-resume`. A final `-unnoticed` means that the peers still "

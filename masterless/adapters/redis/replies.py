@@ -37,6 +37,10 @@ InfoFields = Mapping[str, str]
 """The fields of a reply to `INFO`, by name."""
 SAVE_POINTS: Final = "save"
 """The setting that schedules snapshots. It is stored beside the fields of `INFO`."""
+FULL_SYNCS: Final = "sync_full"
+PARTIAL_SYNCS: Final = "sync_partial_ok"
+LINKED_AT_UPTIME: Final = "linked-at-uptime"
+"""The field beside those of `INFO` that has a master's uptime when its newest replica connected."""
 SlotRange = tuple[int, int]
 """The first and the last slot of a range, inclusive."""
 _SLOTS_PER_PARTITION: Final = SLOTS // PARTITIONS
@@ -444,6 +448,11 @@ def pause_fields_from_client_list(client_list: str) -> dict[str, str]:
         if is_blocked and not _BLOCKING_COMMANDS.fullmatch(fields.get("cmd", "NULL")):
             return {**WRITE_PAUSE}
     return {}
+
+
+def youngest_client_age_s(client_list: str) -> int | None:
+    """Return the age of the newest connection in the output of `CLIENT LIST`, if it has any."""
+    return min(map(int_or_zero, re.findall(r" age=(\d+) ", client_list)), default=None)
 
 
 # CLUSTER SHARDS and CLUSTER LINKS, which exist since Redis 7. A node knows its own offset exactly,

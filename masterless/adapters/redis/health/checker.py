@@ -38,6 +38,7 @@ from masterless.adapters.redis.health.queries import (
     check_rejected_queries,
     check_unresponsive_masters,
 )
+from masterless.adapters.redis.health.reconnects import ReconnectTracker
 from masterless.adapters.redis.health.rejections import (
     PermissionErrorTracker,
     WriteErrorTracker,
@@ -67,6 +68,7 @@ class RedisHealthChecker:
         self._writes = WriteErrorTracker()
         self._losses = KeyLossTracker()
         self._migrations = MigrationTracker()
+        self._reconnects = ReconnectTracker()
         self._resync_loops = ResyncLoopTracker()
         self._volatile = frozenset[str]()
         """The IDs of the nodes without persistence."""
@@ -104,7 +106,8 @@ class RedisHealthChecker:
             return (), False
         poll = self._combiner.combine(answers, names, former_masters, now, outages or {})
         first_poll_at = self._findings.began or now
-        self._resync_loops.update(poll)
+        self._reconnects.update(poll)
+        self._resync_loops.update(poll, self._reconnects.masters_in_full_sync_loop(poll))
         candidates = [
             *check_rejected_queries(poll), *check_unresponsive_masters(poll), *extra_findings, *self._permissions.check(poll),
             *check_two_clusters(poll), *check_disputed_slots(poll), *self._writes.check(poll),
@@ -116,6 +119,7 @@ class RedisHealthChecker:
         ]  # fmt: skip
         explained = {name for candidate in candidates for name in candidate.finding.nodes}
         candidates += check_stale_entries(poll, explained)
+        candidates += self._reconnects.check(poll, self._resync_loops.looping)
         findings, unsettled = self._findings.update(candidates, now)
         self.offsets.update(poll)
         unsettled |= bool(self.offsets.undecided)

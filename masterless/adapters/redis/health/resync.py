@@ -3,12 +3,12 @@
 A single full sync is normal, and each attempt of a loop looks like one. Only the master counts the
 attempts, for all its replicas together and since its own start. A high count is therefore attributed
 to a syncing replica only if the count rises, if the syncs are frequent, or if the replica has been
-disconnected for much longer than one sync takes.
+disconnected for much longer than one sync takes. `reconnects` finds the loops that no poll catches.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from msgspec import Struct
@@ -16,22 +16,20 @@ from msgspec import Struct
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import joined, with_verb
 from cluster.values.observer.findings import Finding
+from masterless.adapters.redis.health.reconnects import (
+    FREQUENT_S,
+    STABLE_US,
+    STARTED_TOGETHER_S,
+    SYNC_MIN_S,
+)
 from masterless.adapters.redis.replies import InfoFields, int_or_zero
 from masterless.adapters.redis.slots import PollResult, format_slots_with_verb
 from masterless.adapters.versions import parse_major_minor
 
 ATTEMPTS_MIN: Final = 3
 """Number of full syncs that make a loop."""
-FREQUENT_S: Final = 600
-"""Full syncs are frequent if their mean interval since the master's start is below this."""
-SYNC_MIN_S: Final = 20
-"""Seconds that any full sync may take, including the wait for other replicas."""
-STARTED_TOGETHER_S: Final = 3
-"""Seconds by which the uptimes of two nodes that were started together can differ."""
 HEADER_BYTES_MAX: Final = 1_024
 """Upper bound on the bytes that a replica receives before the snapshot of a full sync."""
-STABLE_US: Final = 5_000_000
-"""Microseconds for which a link must stay up to end a loop."""
 
 
 class _UnstableLinkPeriod(Struct):
@@ -54,10 +52,15 @@ class ResyncLoopTracker:
     def __init__(self) -> None:
         self._episodes: dict[str, _UnstableLinkPeriod] = {}
         self.looping: dict[str, list[str]] = {}
-        """The replicas that are in a loop, by the ID of their master."""
+        """The replicas that are in a loop, by the ID of their master. The list is empty if the
+        master has several replicas, and none was seen disconnected.
+        """
 
-    def update(self, poll: PollResult) -> None:
-        """Record the state of each replication link in one poll, and update `looping`."""
+    def update(self, poll: PollResult, counted_masters: Iterable[str]) -> None:
+        """Record the state of each replication link in one poll, and update `looping`.
+
+        `counted_masters` has the IDs of the masters whose counter alone proves a loop.
+        """
         self.looping = {}
         self._episodes = {
             id_: episode
@@ -89,6 +92,9 @@ class ResyncLoopTracker:
                     )
             if episode.is_loop:
                 self.looping.setdefault(master.id, []).append(id_)
+        for master_id in counted_masters:
+            replica_ids = [line.id for line in poll.replicas(master_id)]
+            self.looping.setdefault(master_id, replica_ids if len(replica_ids) == 1 else [])
 
     def check(self, poll: PollResult) -> Iterator[CandidateFinding]:
         """Yield a finding for each master whose replicas keep restarting a full sync.
@@ -101,9 +107,11 @@ class ResyncLoopTracker:
                 r for r in poll.replicas(master)
                 if r.id not in ids and r.id not in poll.outages and not poll.is_dead(r.id)
             ]  # fmt: skip
-            copies = f"{1 + len(working)} of {1 + len(poll.replicas(master))} copies"
+            current = 1 + len(working) if ids else len(working)
+            copies = f"{current} of {1 + len(poll.replicas(master))} copies"
             subject = format_slots_with_verb(poll.slots.owned_by(master), "has", "have")
-            short = f"{with_verb(replicas, 'keeps', 'keep')} restarting a full sync"
+            culprits = with_verb(replicas, "keeps", "keep") if ids else "a replica keeps"
+            short = f"{culprits} restarting a full sync"
             cause = f"{short} from {name}"
             step = f"check client-output-buffer-limit and repl-timeout on {name}"
             release = _release(poll.info_of(master))
@@ -114,7 +122,7 @@ class ResyncLoopTracker:
                     "newer snapshot format; the replica's log shows whether that is the cause"
                 )
             finding = Finding(
-                "copies-missing", f"{subject} {copies if working else 'one copy left'}",
+                "copies-missing", f"{subject} {copies if current > 1 else 'one copy left'}",
                 cause, (name, *replicas), short_cause=short, subcode="resync-loop",
                 next_step=step,
             )  # fmt: skip

@@ -159,7 +159,7 @@ class Recorded:
                 return self.shards or ""
             case "CONFIG GET min-replicas-to-write":
                 return ["min-replicas-to-write", self.wanted]
-            case "CLIENT LIST TYPE normal":
+            case "CLIENT LIST TYPE normal" | "CLIENT LIST TYPE replica":
                 return "\n".join(node.clients)
             case _ if (name := asked.removeprefix("CONFIG GET ")) in self.settings:
                 return [name, self.settings[name]]
