@@ -179,6 +179,9 @@ _ETCD: Final = Section(
         LOCAL_ADDRESS,
         SHARED_ADDRESS,
         UNRESOLVED,
+        Diagnosis(
+            "setup-incomplete", ("settings-differ",), "none", "The members have different quotas."
+        ),
     ),
 )
 DIAGNOSES: Final = DiagnosisTable(_ETCD)

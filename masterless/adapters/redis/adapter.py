@@ -49,6 +49,7 @@ from masterless.adapters.redis.client import (
 from masterless.adapters.redis.diagnoses import DIAGNOSES
 from masterless.adapters.redis.failures import NOT_A_CLUSTER, RedisError, classify_error
 from masterless.adapters.redis.health.checker import RedisHealthChecker
+from masterless.adapters.redis.health.extensions import EXTENSION_MISSING
 from masterless.adapters.redis.health.queries import UNNOTICED
 from masterless.adapters.redis.health.rejections import NO_ENDPOINT
 from masterless.adapters.redis.moved import explain_moved_nodes
@@ -70,6 +71,7 @@ from masterless.adapters.redis.redirects import (
 )
 from masterless.adapters.redis.replies import PAUSE_PROBE, NodeEntry
 from masterless.adapters.redis.rows import PolledNodeBuilder, product_name
+from masterless.adapters.redis.settings import check_settings
 from masterless.adapters.redis.skipped_checks import skipped_checks
 from masterless.adapters.redis.slots import NodeReplies, Outage
 from masterless.adapters.redis.versions import version_notices
@@ -295,6 +297,7 @@ class RedisAdapter(PollingAdapter[RedisServer]):
             names[e.id]: e.reply for e in endpoints if e.id in names and e.reply and not e.error
         }
         findings += tuple(version_notices({name: server.info for name, server in read.items()}))
+        findings += tuple(check_settings(read, (*findings, *self._health.unconfirmed_findings)))
         return Poll(
             at, 0, {}, {name: error.detail for name, error in errors.items()},
             findings=tuple(sorted(findings, key=lambda finding: not finding.alarm)),
@@ -363,7 +366,7 @@ class RedisAdapter(PollingAdapter[RedisServer]):
             if f.code == "queries-refused"
             and f.nodes
             and not f.must_start
-            and f.subcode not in (NO_ENDPOINT, SHARED_ENDPOINT)
+            and f.subcode not in (NO_ENDPOINT, SHARED_ENDPOINT, EXTENSION_MISSING)
         )
         outage = next(refused, None)
         if outage != self._outage[0]:

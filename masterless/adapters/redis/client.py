@@ -17,8 +17,8 @@ The client sends only the commands in `ALLOWED`:
   dates a master's last sync, once per connection, if the master has counted several syncs.
 - `PFCOUNT` is sent once after each `CLIENT PAUSE`, on a second connection (see `pause_probe`).
 - `CONFIG GET` is sent if a master requires a minimum number of replicas. The default user also
-  reads `save` and `cluster-preferred-endpoint-type` in a survey, and the election settings of a
-  replica that has lost contact with its master.
+  reads `save` and `cluster-*` in a survey, and the election settings of a replica that has
+  lost contact with its master.
 
 After a change, every poll requests the view. While nothing changes, most polls send only `INFO`,
 and `PollPlan` chooses one node of each poll whose view stands for the whole cluster.
@@ -55,6 +55,7 @@ from masterless.adapters.redis.replies import (
     CLIENTS_MAX,
     FULL_SYNCS,
     LINKED_AT_UPTIME,
+    MODULES,
     PARTIAL_SYNCS,
     PAUSE_PROBE,
     SAVE_POINTS,
@@ -66,8 +67,10 @@ from masterless.adapters.redis.replies import (
     may_be_write_paused,
     parse_cluster_nodes,
     parse_info,
+    parse_module_names,
     parse_own_offset,
     parse_send_buffer_sizes,
+    parse_settings,
     parse_shard_offsets,
     pause_fields_from_client_list,
     peers_with_unanswered_ping,
@@ -119,7 +122,7 @@ _LINKS: Final = ("CLUSTER LINKS",)
 _CLIENTS: Final = ("CLIENT LIST", "TYPE", "normal")
 _REPLICA_CLIENTS: Final = ("CLIENT LIST", "TYPE", "replica")
 _SAVE: Final = ("CONFIG GET", SAVE_POINTS)
-_ENDPOINT_TYPE: Final = ("CONFIG GET", "cluster-preferred-endpoint-type")
+_CLUSTER_SETTINGS: Final = ("CONFIG GET", "cluster-*")
 _DRY_RUN: Final = ("ACL DRYRUN", "default", "SET", KEY_PREFIX, "0")
 IsPasswordUnneeded = bool
 
@@ -184,6 +187,8 @@ class RedisServer:
         """The replication offsets that this node reports, by node ID."""
         self.bus_queues: dict[str, int] = {}
         """Bytes that are queued on the cluster bus, by the ID of the destination."""
+        self.cluster_settings: dict[str, str] = {}
+        """The settings whose names start with `cluster-`, if the user may read them."""
         self.survey = -1
         """The number of the survey in which the offsets were requested."""
         self.needs_no_password = False
@@ -232,7 +237,9 @@ class RedisServer:
         replies = dict(zip(commands, await self._execute(commands), strict=True))
         replied_at = clock.now()
         self._unsupported.update(
-            c for c in (_INFO_ALL, _SHARDS, _DRY_RUN, _SAVE, _ENDPOINT_TYPE) if replies.get(c) == ""
+            c
+            for c in (_INFO_ALL, _SHARDS, _DRY_RUN, _SAVE, _CLUSTER_SETTINGS)
+            if replies.get(c) == ""
         )
         if _NODES in replies:
             layout = self.layout
@@ -252,6 +259,8 @@ class RedisServer:
             self._permissions = {MAY_WRITE: "yes" if may_write else "no"} if result else {}
         if isinstance(setting := replies.get(_SAVE), list) and setting:
             self._save_points = {SAVE_POINTS: str(setting[-1])}
+        if _CLUSTER_SETTINGS in replies:
+            self.cluster_settings = parse_settings(replies[_CLUSTER_SETTINGS])
         await self._store_info(replies, now)
         if _NODES in replies:
             # The times of the pings come from the server's clock.
@@ -272,7 +281,7 @@ class RedisServer:
         """
         if _SHARDS in replies or _SHARDS in self._unsupported:
             return parse_shard_offsets(replies.get(_SHARDS))
-        uses_ips = replies.get(_ENDPOINT_TYPE) == [_ENDPOINT_TYPE[1], "ip"]
+        uses_ips = self.cluster_settings.get("cluster-preferred-endpoint-type") == "ip"
         are_all_alive = all(line.state is MemberState.ALIVE for line in self.lines)
         if uses_ips and are_all_alive and "master_repl_offset" in self.info:
             return {self.id: parse_own_offset(self.info)}
@@ -304,10 +313,12 @@ class RedisServer:
         if _CLUSTER_INFO not in commands and self.info.get("cluster_state", "ok") != "ok":
             commands.append(_CLUSTER_INFO)
         if is_survey:
-            survey: list[Command] = [_SHARDS]
+            survey: list[Command] = []
+            # A listed node reports the offsets of the peers that can't be reached from here.
+            if self._endpoint.listed or not self._is_default_user:
+                survey.append(_SHARDS)
             if self._is_default_user:
-                # A listed node reports the offsets of the peers that can't be reached from here.
-                survey = [_SHARDS if self._endpoint.listed else _ENDPOINT_TYPE, _DRY_RUN, _SAVE]
+                survey += [_CLUSTER_SETTINGS, _DRY_RUN, _SAVE]
             commands += [command for command in survey if command not in self._unsupported]
         if _NODES in commands:
             suspects = {line.id for line in self.lines if line.state is MemberState.SUSPECT}
@@ -332,7 +343,10 @@ class RedisServer:
             self._cluster_info = parse_info(str(replies[_CLUSTER_INFO]))
         texts = [str(replies[c]) for c in (_INFO_ALL, *_INFO_PARTS) if c in replies]
         if texts and replies.get(_INFO_ALL) != "":
-            info = parse_info("\n".join(texts))
+            text = "\n".join(texts)
+            info = parse_info(text)
+            if "run_id" in info:
+                info[MODULES] = parse_module_names(text)
             if info.get("run_id") != self.info.get("run_id"):
                 self._counters, self.rates = {}, {}
                 self.started_at = (

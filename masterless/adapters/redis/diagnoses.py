@@ -378,6 +378,18 @@ _REDIS: Final = Section(
             "none",
             "A master has counted many syncs, and the last one was at most five minutes ago.",
         ),
+        Diagnosis(
+            "queries-refused",
+            ("extension-missing",),
+            "affected",
+            "A master has lost a module or a function library that other masters still have.",
+        ),
+        Diagnosis(
+            "setup-incomplete",
+            ("settings-differ",),
+            "none",
+            "The node timeout, the behaviour during an outage, or the modules differ between nodes.",
+        ),
     ),
     note="A `*` stands for a suffix that names the first action in `next_step`, such as "
     "`-start`, `-takeover` or `-resume`. A final `-unnoticed` means that the peers still "

@@ -37,6 +37,8 @@ InfoFields = Mapping[str, str]
 """The fields of a reply to `INFO`, by name."""
 SAVE_POINTS: Final = "save"
 """The setting that schedules snapshots. It is stored beside the fields of `INFO`."""
+MODULES: Final = "loadmodule"
+"""The field beside those of `INFO` that has the names of all loaded modules, separated by spaces."""
 FULL_SYNCS: Final = "sync_full"
 PARTIAL_SYNCS: Final = "sync_partial_ok"
 LINKED_AT_UPTIME: Final = "linked-at-uptime"
@@ -210,6 +212,16 @@ def parse_info(text: str) -> dict[str, str]:
         if colon:
             fields[name] = value
     return fields
+
+
+def parse_module_names(info_text: str) -> str:
+    """Return the value of `MODULES`. In `INFO`, the fields of all modules have the same name."""
+    return " ".join(sorted(re.findall(r"\nmodule:name=([^,\s]{1,64})", info_text)))
+
+
+def parse_settings(reply: object) -> dict[str, str]:
+    """Parse the reply to `CONFIG GET`."""
+    return {name: str(value)[:64] for name, value in _flat_list_to_dict(reply).items()}
 
 
 def _matching_fields(info: InfoFields, name_pattern: re.Pattern[str]) -> dict[str, str]:

@@ -42,6 +42,7 @@ from masterless.adapters.etcd.health.membership import (
 )
 from masterless.adapters.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
 from masterless.adapters.etcd.health.replication import LogTracker
+from masterless.adapters.etcd.health.settings import check_settings
 from masterless.adapters.etcd.replies import RELEASES
 from masterless.adapters.replication import REPLICATION_WINDOW_US
 
@@ -89,7 +90,7 @@ class EtcdHealthChecker:
             check_rejected_members, check_cut_off_from_leader, check_auth_timeouts, check_disks,
             partial(check_read_latency, leaderless_at=self._leaderless_at),
             self._check_apply_lag, self._check_fault_tolerance, check_peer_links, check_unknown_addresses, check_quota,
-            _check_versions, check_unstarted_members, check_past_leader_changes,
+            _check_versions, check_settings, check_unstarted_members, check_past_leader_changes,
         )  # fmt: skip
         candidates = [item for check in checks for item in check(poll)]
         if self.links.are_all_unreliable:

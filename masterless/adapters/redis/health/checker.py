@@ -29,6 +29,7 @@ from masterless.adapters.redis.health.evidence import (
     nodes_without_persistence,
     skipped_failover_checks,
 )
+from masterless.adapters.redis.health.extensions import ExtensionTracker
 from masterless.adapters.redis.health.loss_tracker import KeyLossTracker
 from masterless.adapters.redis.health.membership import check_blocked_buses, check_stale_entries
 from masterless.adapters.redis.health.migrations import MigrationTracker, has_resharded
@@ -66,6 +67,7 @@ class RedisHealthChecker:
         self._combiner = ReplyCombiner()
         self._permissions = PermissionErrorTracker()
         self._writes = WriteErrorTracker()
+        self._extensions = ExtensionTracker()
         self._losses = KeyLossTracker()
         self._migrations = MigrationTracker()
         self._reconnects = ReconnectTracker()
@@ -115,7 +117,7 @@ class RedisHealthChecker:
             *check_paused_writes(poll), *self._losses.check(poll, first_poll_at),
             *self._migrations.check(poll, first_poll_at), *self._resync_loops.check(poll),
             *check_replicas(poll, self._resync_loops.looping), *check_storage(poll),
-            *check_blocked_buses(poll), *check_client_buffers(poll),
+            *check_blocked_buses(poll), *check_client_buffers(poll), *self._extensions.check(poll),
         ]  # fmt: skip
         explained = {name for candidate in candidates for name in candidate.finding.nodes}
         candidates += check_stale_entries(poll, explained)

@@ -51,6 +51,7 @@ class Answers(Struct):
     info: dict[str, str] = field(default_factory=dict[str, str])
     clients: list[str] = field(default_factory=list[str])
     dry_run: str = "OK"
+    cluster_settings: dict[str, str] = field(default_factory=dict[str, str])
 
 
 def read_case(name: str) -> dict[str, Answers]:
@@ -159,6 +160,8 @@ class Recorded:
                 return self.shards or ""
             case "CONFIG GET min-replicas-to-write":
                 return ["min-replicas-to-write", self.wanted]
+            case "CONFIG GET cluster-*":
+                return [word for pair in node.cluster_settings.items() for word in pair]
             case "CLIENT LIST TYPE normal" | "CLIENT LIST TYPE replica":
                 return "\n".join(node.clients)
             case _ if (name := asked.removeprefix("CONFIG GET ")) in self.settings:

@@ -1,0 +1,35 @@
+"""Finds the settings that differ between etcd members, but must be equal."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.observe.polling.findings import CandidateFinding
+from cluster.values.observer.findings import Finding
+from masterless.adapters.equal_settings import find_differences
+from masterless.adapters.etcd.health.poll_result import PollResult
+
+_QUOTA: Final = "--quota-backend-bytes"
+
+
+def check_settings(poll: PollResult) -> Iterator[CandidateFinding]:
+    """Report different quotas. Every member stores all keys, and one full member stops all writes."""
+    quotas = {
+        poll.names[id_]: {_QUOTA: str(member.quota_bytes)}
+        for id_, member in poll.answers.items()
+        if member.quota_bytes
+    }
+    for difference in find_differences(quotas):
+        finding = Finding(
+            "setup-incomplete",
+            "The smallest quota limits the whole cluster",
+            difference.describe(),
+            difference.deviating_nodes,
+            alarm=False,
+            next_step=f"give all members the largest {_QUOTA}, and restart one member at a time",
+            short_cause=f"{_QUOTA} differs",
+            short_step=f"set the same {_QUOTA} on all members",
+            subcode="settings-differ",
+        )
+        yield CandidateFinding(finding)

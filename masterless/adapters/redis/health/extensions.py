@@ -1,0 +1,84 @@
+"""Detects a module or a function library that has disappeared from one master.
+
+Each master has its own. A restart drops a module that `MODULE LOAD` added, and without persistence
+also the functions. A single poll can't show whether a master should have them, but a watcher can.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.observe.polling.findings import CandidateFinding
+from cluster.observe.polling.grouping import group_pairs
+from cluster.observe.view.format import joined, with_verb
+from cluster.values.observer.findings import Finding
+from masterless.adapters.redis.replies import MODULES, InfoFields, int_or_zero
+from masterless.adapters.redis.slots import LASTS_US, PollResult
+
+EXTENSION_MISSING: Final = "extension-missing"
+_LIBRARIES: Final = "number_of_libraries"
+
+ExtensionCounts = dict[str, int]
+"""The number of function libraries under the key `_LIBRARIES`, and 1 for the name of each module."""
+
+
+class ExtensionTracker:
+    """Remembers the extensions of each node, until all masters have dropped them."""
+
+    def __init__(self) -> None:
+        self._expected: dict[str, ExtensionCounts] = {}
+
+    def check(self, poll: PollResult) -> Iterator[CandidateFinding]:
+        current = {
+            id_: _count_extensions(answer.info)
+            for id_, answer in poll.answers.items()
+            if "run_id" in answer.info and not poll.is_loading(id_)
+        }
+        masters = {master.id for master in poll.masters}
+        most: ExtensionCounts = {}
+        for id_ in masters & current.keys():
+            most = _highest(most, current[id_])
+        is_complete = masters <= current.keys()
+        self._expected = {id_: self._expected[id_] for id_ in self._expected.keys() & poll.lines}
+        lost: list[tuple[str, str]] = []
+        for id_, counts in current.items():
+            expected = _highest(self._expected.get(id_, {}), counts)
+            kept = {name: min(count, most.get(name, 0)) for name, count in expected.items()}
+            self._expected[id_] = kept if is_complete else expected
+            if id_ in masters:
+                lost += [(name, id_) for name in kept if counts.get(name, 0) < kept[name]]
+        for number, (name, ids) in enumerate(group_pairs(sorted(lost)).items()):
+            # An operator who removes an extension reaches the masters one after another.
+            yield CandidateFinding(
+                _missing_finding(poll, name, ids), LASTS_US, object_id=number + 1
+            )
+
+
+def _count_extensions(info: InfoFields) -> ExtensionCounts:
+    modules = dict.fromkeys(info.get(MODULES, "").split(), 1)
+    return modules | {_LIBRARIES: int_or_zero(info.get(_LIBRARIES, ""))}
+
+
+def _highest(one: ExtensionCounts, other: ExtensionCounts) -> ExtensionCounts:
+    return {name: max(one.get(name, 0), other.get(name, 0)) for name in one | other}
+
+
+def _missing_finding(poll: PollResult, extension: str, ids: list[str]) -> Finding:
+    names = poll.names_of(ids)
+    commands, subject = f"The commands of {extension}", f"the module {extension}"
+    step = f"run MODULE LOAD on {joined(names)}, and add loadmodule to the configuration file"
+    if extension == _LIBRARIES:
+        commands, subject = "Some calls of FCALL", "a function library"
+        step = f"compare FUNCTION LIST on the masters, and run FUNCTION LOAD on {joined(names)}"
+    short = f"{with_verb(names, 'has', 'have')} lost {subject}"
+    return Finding(
+        "queries-refused",
+        f"{commands} fail on {joined(names)}",
+        f"{short}, which other masters still have",
+        tuple(names),
+        next_step=step,
+        short_cause=short,
+        short_step="load it again",
+        subcode=EXTENSION_MISSING,
+    )

@@ -1,0 +1,80 @@
+"""Tests of the settings, modules and function libraries that all Redis nodes must have."""
+
+from __future__ import annotations
+
+import pytest
+
+from masterless.adapters.redis.replies import parse_module_names
+from tests.masterless.adapters.redis.recorded import Recorded
+
+pytestmark = pytest.mark.slow
+MASTER = "127.0.0.1:7802"
+DIFFERS = [("settings-differ", ("r7802",))]
+MISSING = [("extension-missing", ("r7802",))]
+each_extension = pytest.mark.parametrize(
+    ("field", "present", "absent"),
+    [("module", "name=json,ver=1", ""), ("number_of_libraries", "2", "1")],
+)
+
+
+@pytest.fixture
+def cluster(monkeypatch: pytest.MonkeyPatch) -> Recorded:
+    return Recorded(monkeypatch, "filled")
+
+
+def set_everywhere(cluster: Recorded, field: str, value: str) -> None:
+    for answers in cluster.answers.values():
+        answers.info[field] = value
+
+
+async def findings(cluster: Recorded) -> list[tuple[str, tuple[str, ...]]]:
+    for _ in range(2):
+        cluster.at += 4_000_000
+        await cluster.look()
+    return [(each.subcode, each.nodes) for each in cluster.view.adapter_findings]
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("cluster-node-timeout", DIFFERS),
+        ("cluster-require-full-coverage", DIFFERS),
+        ("cluster-replica-no-failover", []),
+    ],
+)
+async def test_only_settings_that_must_be_equal_are_compared(cluster, name, expected) -> None:
+    for address, answers in cluster.answers.items():
+        answers.cluster_settings = {name: "1" if address == MASTER else "2"}
+    cluster.answers["127.0.0.1:7806"].cluster_settings = {}
+    assert await findings(cluster) == expected
+
+
+async def test_module_that_one_node_never_had_is_a_notice(cluster) -> None:
+    set_everywhere(cluster, "module", "name=json,ver=1")
+    del cluster.answers[MASTER].info["module"]
+    assert await findings(cluster) == DIFFERS
+
+
+@each_extension
+async def test_lost_extension_is_an_alarm_until_it_returns(cluster, field, present, absent) -> None:
+    set_everywhere(cluster, field, present)
+    assert await findings(cluster) == []
+    cluster.answers[MASTER].info[field] = absent
+    assert await findings(cluster) == MISSING
+    cluster.answers[MASTER].info[field] = present
+    assert await findings(cluster) == []
+
+
+@each_extension
+async def test_extension_that_all_nodes_drop_is_forgotten(cluster, field, present, absent) -> None:
+    set_everywhere(cluster, field, present)
+    await findings(cluster)
+    set_everywhere(cluster, field, absent)
+    assert await findings(cluster) == []
+    cluster.answers[MASTER].info[field] = present
+    assert "extension-missing" not in dict(await findings(cluster))
+
+
+def test_every_module_is_read() -> None:
+    text = "# Modules\r\nmodule:name=search,ver=2\r\nmodule:name=bf,ver=1\r\n"
+    assert parse_module_names(text) == "bf search"
