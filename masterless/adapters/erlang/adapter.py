@@ -302,7 +302,8 @@ class ErlangAdapter:
                 self._mesh.record_restart(member.name)
         self._mesh.record_past_links(lost_links(responding))
         views = self._mesh.build_membership_views(listings, self._options.clock(), down)
-        self._mark_temporary_nodes_left(views, self._members.expected_nodes(responding))
+        expected = self._members.expected_nodes(responding)
+        self._mark_temporary_nodes_left(views, expected)
         isolated = expected_peers_by_isolated_node(listings, views, frozenset(named))
         rows = {name: build_polled_node(member, views[name]) for name, member in fresh.items()}
         for member in fresh.values():
@@ -324,7 +325,9 @@ class ErlangAdapter:
         reported = {*named, *self._poll_tasks, *(name for row in views.values() for name in row)}
         states = {
             m.name: build_node_state(m, reported)._replace(
-                expected_peers=isolated.get(m.name, frozenset()), named=m.name in named
+                expected_peers=isolated.get(m.name, frozenset()),
+                named=m.name in named,
+                is_expected=m.name in expected,
             )
             for m in responding
             if m.listing is not None

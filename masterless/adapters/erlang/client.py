@@ -365,6 +365,7 @@ class ErlangNode:
             and not await self._is_stopping()
         ):
             await self._reader.read_applications(self._stopped)
+            await self._reader.read_tick_time()
         if self._reader.is_due("rest", SLOW_POLL_EVERY_S):
             await self._reader.read_registries(self._ring_guard.record_ring_names)
         if with_mnesia:

@@ -91,6 +91,18 @@ _ERLANG: Final = Section(
             "The host in a long node name is not fully qualified.",
         ),
         Diagnosis(
+            "views-differ",
+            ("ticks-too-rare",),
+            "affected",
+            "`net_ticktime` differs so much that a member drops its idle connections.",
+        ),
+        Diagnosis(
+            "views-differ",
+            ("tick-times-differ", "overlap-prevention-differs"),
+            "none",
+            "`net_ticktime` or `prevent_overlapping_partitions` differs between nodes.",
+        ),
+        Diagnosis(
             "space-short",
             ("atoms-near-limit", "processes-near-limit", "ports-near-limit", "files-near-limit"),
             "affected",
@@ -347,6 +359,12 @@ _RABBITMQ: Final = Section(
             ("rabbitmq-other-cluster",),
             "affected",
             "A broker is not in the same cluster as the other brokers.",
+        ),
+        Diagnosis(
+            "views-differ",
+            ("rabbitmq-partition-handling-differs",),
+            "none",
+            "`cluster_partition_handling` differs between brokers that use Mnesia.",
         ),
         Diagnosis(
             "data-diverges",

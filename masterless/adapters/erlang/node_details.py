@@ -64,6 +64,8 @@ class NodeResponses(Struct):
     """Number of times per `tick_s` that the node checks its peers for silence
     (`net_tickintensity`).
     """
+    prevents_overlaps: bool | None = None
+    """The value of `prevent_overlapping_partitions`, or None if the node has no such setting."""
     schedulers: int = 0
     run_queue: int = -1
     processes: int = -1

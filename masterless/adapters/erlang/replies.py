@@ -16,7 +16,12 @@ from masterless.adapters.erlang.elixir.syntax import format_pid
 from masterless.adapters.erlang.rabbitmq.state import Broker
 from masterless.adapters.erlang.readers.stopped_applications import NodeApplications
 from masterless.adapters.erlang.rpc.calls import CallResult
-from masterless.adapters.erlang.runtime_state import DistributionSettings, GlobalLock, ResourceUse
+from masterless.adapters.erlang.runtime_state import (
+    DistributionSettings,
+    GlobalLock,
+    ResourceUse,
+    TickSettings,
+)
 
 LISTED_MAX = 4
 """Maximum number of names on one line. The rest are counted."""
@@ -205,6 +210,11 @@ class BeamNodeState(NamedTuple):
     broker: Broker | None = None
     """The node's RabbitMQ broker, if it has one."""
     has_global_names: bool = False
+    is_expected: bool = False
+    """Whether the node is a member whose absence would be a problem, unlike a shell."""
+    ticks: TickSettings | None = None
+    prevents_overlaps: bool | None = None
+    """The value of `prevent_overlapping_partitions`, or None if the node has no such setting."""
 
 
 class UnreachableNodes(NamedTuple):

@@ -13,6 +13,7 @@ from masterless.adapters.erlang.client import ErlangNode
 from masterless.adapters.erlang.dist.identity import INSPECTOR_PREFIXES
 from masterless.adapters.erlang.node_details import detail_rows
 from masterless.adapters.erlang.replies import BeamNodeState
+from masterless.adapters.erlang.runtime_state import TickSettings
 
 
 def lost_links(responding: Iterable[ErlangNode]) -> Iterator[tuple[NodeId, NodeId]]:
@@ -93,6 +94,8 @@ def build_node_state(member: ErlangNode, reported_nodes: Set[NodeId]) -> BeamNod
         distribution=state.distribution,
         broker=state.broker,
         has_global_names=state.names_total > 0,
+        ticks=TickSettings(state.tick_s, state.ticks) if state.tick_s else None,
+        prevents_overlaps=state.prevents_overlaps,
     )
 
 

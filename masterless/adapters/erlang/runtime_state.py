@@ -38,3 +38,22 @@ class DistributionSettings(NamedTuple):
     """True for `-name`, False for `-sname`, and None if the node didn't report it."""
     protocol: str = "inet_tcp"
     """The value of `-proto_dist`."""
+
+
+class TickSettings(NamedTuple):
+    """The settings with which a node detects a silent peer."""
+
+    time_s: int
+    """The value of `net_ticktime`."""
+    intensity: int = 4
+    """The value of `net_tickintensity`."""
+
+    @property
+    def interval_s(self) -> float:
+        """Seconds between the node's ticks on an idle connection."""
+        return self.time_s / self.intensity
+
+    @property
+    def tolerated_silence_s(self) -> float:
+        """Seconds of silence after which the node can drop a peer."""
+        return self.time_s - self.interval_s

@@ -8,6 +8,7 @@
 - An application was started but is no longer running.
 - A process receives more messages than it handles.
 - A node is near its limit of atoms, processes or ports.
+- A setting differs between the nodes (see `settings`).
 - Running nodes are not connected to each other (see `links`).
 - A node has a different cookie, or is registered in epmd but not connected.
 - A node is connected to its peers but doesn't respond to the inspector.
@@ -34,6 +35,7 @@ from cluster.values.snapshot import ProcessRow
 from masterless.adapters.erlang.commands import shell_language_of
 from masterless.adapters.erlang.health import links as health_links
 from masterless.adapters.erlang.health import mnesia as erlang_mnesia
+from masterless.adapters.erlang.health.settings import find_different_settings
 from masterless.adapters.erlang.rabbitmq.cluster import BrokerCluster
 from masterless.adapters.erlang.rabbitmq.evidence import build_health_evidence
 from masterless.adapters.erlang.rabbitmq.health import check_metadata_locks, find_broker_problems
@@ -132,6 +134,7 @@ class ErlangHealthChecker:
             *_find_missing_applications(others),
             *_find_mailbox_backlogs(without_victims),
             *find_resources_near_limit(states),
+            *find_different_settings(cluster),
             *health_links.find_incompatible_nodes(states),
             *health_links.find_isolated_nodes(others),
             *health_links.find_missing_links(states),

@@ -46,6 +46,7 @@ from masterless.adapters.erlang.replies import (
     parse_app_versions,
     parse_blocking_lock,
     parse_mnesia_tables,
+    unwrap_ok,
 )
 from masterless.adapters.erlang.rpc import calls as remote_calls
 from masterless.adapters.erlang.rpc.calls import CallResult, RemoteCall
@@ -218,14 +219,16 @@ class NodeReader:
             [
                 *map(remote_calls.system_info_call, names),
                 remote_calls.TIME_OFFSET,
-                remote_calls.TICK_TIME,
+                remote_calls.PREVENTS_OVERLAPS,
                 *CONNECT_ALL_CALLS,
             ]
         )
         state.release, state.version = charlist_to_str(responses[0]), charlist_to_str(responses[1])
         state.processes_max, state.schedulers = as_integer(responses[2]), as_integer(responses[3])
         start_time = as_integer(responses[4]) + as_integer(responses[5])
-        state.tick_s = as_integer(responses[6])
+        if (prevents_overlaps := unwrap_ok(responses[6])) in ("true", "false"):
+            state.prevents_overlaps = prevents_overlaps == "true"
+        await self.read_tick_time()
         (intensity,) = await self._call([remote_calls.TICK_INTENSITY])  # Available since OTP 24.
         if isinstance(intensity, tuple) and intensity and isinstance(intensity[-1], int):
             state.ticks = min(max(intensity[-1], 4), 1_000)
@@ -238,6 +241,13 @@ class NodeReader:
         state.usage = parse_usage(usage, self._file_limit)
         (started_at,) = await self._call([remote_calls.to_microseconds_call(start_time)])
         state.started_at = as_integer(started_at)
+
+    async def read_tick_time(self) -> None:
+        """Read `net_ticktime`. During a change, the node already tolerates the new value."""
+        (response,) = await self._call([remote_calls.TICK_TIME])
+        if isinstance(response, tuple) and response[:1] == ("ongoing_change_to",):
+            response = response[-1]
+        self.responses.tick_s = max(0, as_integer(response))
 
     async def read_applications(self, status_reader: ApplicationStatusReader) -> None:
         state = self.responses

@@ -188,6 +188,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("application", "get_env", 2): (
         (Atom("kernel"), Atom("connect_all")),
         (Atom("kernel"), Atom("net_tickintensity")),
+        (Atom("kernel"), Atom("prevent_overlapping_partitions")),
         (Atom("kernel"), Atom("distributed")),
         (Atom("kernel"), Atom("permissions")),
         (Atom("mnesia"), Atom("dir")),
@@ -291,6 +292,9 @@ APPLICATIONS: Final = RemoteCall("application", "which_applications")
 CONNECT_ALL: Final = RemoteCall("application", "get_env", (Atom("kernel"), Atom("connect_all")))
 TICK_INTENSITY: Final = RemoteCall(
     "application", "get_env", (Atom("kernel"), Atom("net_tickintensity"))
+)
+PREVENTS_OVERLAPS: Final = RemoteCall(
+    "application", "get_env", (Atom("kernel"), Atom("prevent_overlapping_partitions"))
 )
 CONNECT_ALL_FLAG: Final = RemoteCall("init", "get_argument", (Atom("connect_all"),))
 LONG_NAMES: Final = RemoteCall("net_kernel", "longnames")

@@ -40,7 +40,7 @@ EXPECTED = {
     "two_stopped": [*NO_MAJORITY, ("stopped", MQ2, MQ3)],
     "minority_paused": [("paused", MQ3)],
     "partitioned": [("partitioned", MQ1, MQ2, MQ3)],
-    "one_down": [("node-down", MQ3)],
+    "one_down": [("node-down", MQ3), ("partition-handling-differs", MQ2)],
     "last_node_paused": [("paused", MQ1), ("node-down", MQ2, MQ3)],
     "khepri_healthy": [],
     "khepri_suspended": [("listener-closed", MQ2)],
