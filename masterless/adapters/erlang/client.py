@@ -55,6 +55,7 @@ from masterless.adapters.erlang.dist.transport import DEFAULT_TRANSPORT, Transpo
 from masterless.adapters.erlang.elixir.programs import INIT_STATUS
 from masterless.adapters.erlang.hash_rings import AddedToHashRingError, HashRingJoinGuard
 from masterless.adapters.erlang.node_details import NodeResponses
+from masterless.adapters.erlang.readers.connections import parse_connection_ids
 from masterless.adapters.erlang.readers.limits import USAGE_CALLS, is_low_on_atoms, parse_usage
 from masterless.adapters.erlang.readers.node import SLOW_POLL_EVERY_S, NodeReader
 from masterless.adapters.erlang.readers.stopped_applications import ApplicationStatusReader
@@ -322,6 +323,7 @@ class ErlangNode:
         if load_due:
             requests += [remote_calls.KNOWN, remote_calls.CONNECTED, remote_calls.MEMORY]
             requests.append(remote_calls.system_info_call("process_count"))
+            requests.append(remote_calls.CONNECTION_IDS)
         started_at = self._options.clock()
         responses = await self.call(requests)
         self.response_times_s.append(self._options.clock() - started_at)
@@ -333,6 +335,7 @@ class ErlangNode:
             hidden = connected - node_names(responses[0])
             self.responses.memory = parse_bytes_by_category(responses[3])
             self.responses.processes = as_integer(responses[4], -1)
+            self.responses.connection_ids = parse_connection_ids(responses[5])
         # A missing response doesn't mean that the node has no connections.
         if not isinstance(responses[0], list):
             raise ErlangError(f"{self.name} does not report its connected nodes")

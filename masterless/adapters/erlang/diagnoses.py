@@ -55,6 +55,12 @@ _ERLANG: Final = Section(
         ),
         Diagnosis("was-connected", ("former-peer",), "none", "A node has disconnected recently."),
         Diagnosis(
+            "was-connected",
+            ("reconnected",),
+            "none",
+            "Two running nodes lost their connection in the last 5 minutes, before the first poll.",
+        ),
+        Diagnosis(
             "not-connected",
             ("only-in-epmd",),
             "none",
@@ -68,6 +74,12 @@ _ERLANG: Final = Section(
         ),
         Diagnosis(
             "links-missing", ("node-isolated",), "affected", "A node is connected to no other node."
+        ),
+        Diagnosis(
+            "links-missing",
+            ("connections-unstable",),
+            "affected",
+            "A connection between running nodes has dropped briefly three times in 5 minutes.",
         ),
         Diagnosis(
             "links-missing", ("cookie-differs",), "affected", "The nodes have different cookies."

@@ -88,6 +88,8 @@ class LocalClusterAdapter(ErlangAdapter):
             poll, rows={n: self._with_port_and_shell(n, row) for n, row in poll.rows.items()}
         )
         paused = {node.name for node in known if node.process is not None and node.process.paused}
+        if paused or self._lab.network.has_cut_links:
+            self._health_checker.reconnections.reset()
         return with_undo_fault_advice(poll, paused, has_cut_links=self._lab.network.has_cut_links)
 
     def _with_port_and_shell(self, name: NodeId, row: PolledNode) -> PolledNode:

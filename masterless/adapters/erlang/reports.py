@@ -96,6 +96,8 @@ def build_node_state(member: ErlangNode, reported_nodes: Set[NodeId]) -> BeamNod
         has_global_names=state.names_total > 0,
         ticks=TickSettings(state.tick_s, state.ticks) if state.tick_s else None,
         prevents_overlaps=state.prevents_overlaps,
+        connection_ids=state.connection_ids,
+        loss_times=state.loss_times,
     )
 
 

@@ -9,6 +9,7 @@
 - A process receives more messages than it handles.
 - A node is near its limit of atoms, processes or ports.
 - A setting differs between the nodes (see `settings`).
+- Connections keep dropping (see `reconnections`).
 - Running nodes are not connected to each other (see `links`).
 - A node has a different cookie, or is registered in epmd but not connected.
 - A node is connected to its peers but doesn't respond to the inspector.
@@ -35,7 +36,8 @@ from cluster.values.snapshot import ProcessRow
 from masterless.adapters.erlang.commands import shell_language_of
 from masterless.adapters.erlang.health import links as health_links
 from masterless.adapters.erlang.health import mnesia as erlang_mnesia
-from masterless.adapters.erlang.health.settings import find_different_settings
+from masterless.adapters.erlang.health.reconnections import ReconnectionTracker
+from masterless.adapters.erlang.health.settings import TICKS_TOO_RARE, find_different_settings
 from masterless.adapters.erlang.rabbitmq.cluster import BrokerCluster
 from masterless.adapters.erlang.rabbitmq.evidence import build_health_evidence
 from masterless.adapters.erlang.rabbitmq.health import check_metadata_locks, find_broker_problems
@@ -85,6 +87,7 @@ class ErlangHealthChecker:
     def __init__(self) -> None:
         self._tracker = FindingDebouncer()
         self.positions = PositionTracker()
+        self.reconnections = ReconnectionTracker()
         self.broker_evidence: Evidence | None = None
         """The evidence of the last check about RabbitMQ, or None if no node has a broker."""
 
@@ -116,6 +119,10 @@ class ErlangHealthChecker:
         broker_problems = tuple(find_broker_problems(cluster))
         # The processes of working brokers queue up while they wait for a failed broker.
         without_victims = others if any(each.alarm for each in broker_problems) else states
+        settings = tuple(find_different_settings(cluster))
+        drops = self.reconnections.check(states, now)
+        if any(each.subcode == TICKS_TOO_RARE for each in settings):
+            drops = []  # The tick times explain them.
         candidates = (
             *broker_problems,
             *check_metadata_locks({} if stuck else brokers),
@@ -134,7 +141,8 @@ class ErlangHealthChecker:
             *_find_missing_applications(others),
             *_find_mailbox_backlogs(without_victims),
             *find_resources_near_limit(states),
-            *find_different_settings(cluster),
+            *settings,
+            *drops,
             *health_links.find_incompatible_nodes(states),
             *health_links.find_isolated_nodes(others),
             *health_links.find_missing_links(states),

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from itertools import permutations
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.view.format import joined
@@ -20,6 +20,7 @@ from masterless.adapters.erlang.commands import shell_language_of
 from masterless.adapters.erlang.rabbitmq.cluster import BrokerCluster
 from masterless.adapters.erlang.replies import NodeStates
 
+TICKS_TOO_RARE: Final = "ticks-too-rare"
 _Value = TypeVar("_Value", int, str)
 
 
@@ -88,7 +89,7 @@ def _check_tick_times(cluster: BrokerCluster) -> Iterator[Finding]:
         next_step=step,
         short_cause="net_ticktime differs",
         short_step="set the same value on all nodes",
-        subcode="ticks-too-rare",
+        subcode=TICKS_TOO_RARE,
     )
 
 

@@ -10,12 +10,14 @@ from collections.abc import Awaitable, Callable, Iterator
 from math import inf
 from typing import Final
 
+from cluster.runtime import clock as wall_clock
 from cluster.values.members import NodeId
 from masterless.adapters.erlang.dist.handshake import ErlangError
 from masterless.adapters.erlang.dist.terms import Atom, Pid, Term
 from masterless.adapters.erlang.node_details import NodeResponses, ProcessCount
 from masterless.adapters.erlang.rabbitmq.reader import read_broker_and_errors
 from masterless.adapters.erlang.readers.applications import SupervisionTreeReader
+from masterless.adapters.erlang.readers.connections import parse_loss_times
 from masterless.adapters.erlang.readers.global_locks import (
     LOCK_CALLS,
     LockTracker,
@@ -50,7 +52,7 @@ from masterless.adapters.erlang.replies import (
 )
 from masterless.adapters.erlang.rpc import calls as remote_calls
 from masterless.adapters.erlang.rpc.calls import CallResult, RemoteCall
-from masterless.adapters.erlang.rpc.programs import LOCK_WAITERS, LOCKS, SLICE, TABLES
+from masterless.adapters.erlang.rpc.programs import LOCK_WAITERS, LOCKS, LOSS_TIMERS, SLICE, TABLES
 from masterless.adapters.erlang.runtime_state import DistributionSettings
 
 SLOW_POLL_EVERY_S: Final = 15.0
@@ -278,6 +280,8 @@ class NodeReader:
         if 0 < as_integer(lost) <= COUNTED_MAX:
             pairs = (await self._call([remote_calls.LOST]))[0]
             state.lost = frozenset(tuple(node_names(pair)) for pair in as_list(pairs))
+            timers = await self._evaluate(LOSS_TIMERS, [])
+            state.loss_times = parse_loss_times(timers, wall_clock.now())
         registered_names = as_atoms(registered)
         self.record_if_check_skipped("the cluster libraries", bool(registered_names))
         on_registered(registered)

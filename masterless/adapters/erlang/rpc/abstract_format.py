@@ -15,7 +15,7 @@ READS: Final = frozenset(
     {
         ("erlang", "processes", 0), ("erlang", "process_info", 2), ("erlang", "self", 0),
         ("erlang", "monotonic_time", 1), ("erlang", "length", 1), ("erlang", "element", 2),
-        ("erlang", "max", 2), ("erlang", "-", 2), ("timer", "sleep", 1),
+        ("erlang", "max", 2), ("erlang", "-", 2), ("timer", "sleep", 1), ("erlang", "read_timer", 1),
         ("lists", "duplicate", 2), ("lists", "map", 2), ("lists", "zip", 2), ("lists", "zipwith", 3),
         ("lists", "sublist", 2), ("lists", "sublist", 3), ("lists", "reverse", 1), ("lists", "sort", 1),
         ("proc_lib", "translate_initial_call", 1), ("ets", "all", 0), ("ets", "info", 2),

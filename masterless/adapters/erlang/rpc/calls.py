@@ -16,7 +16,15 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from masterless.adapters.erlang.dist.terms import ATOM_MAX, Atom, ErlangRef, Pid, Term, encode_term
+from masterless.adapters.erlang.dist.terms import (
+    ATOM_MAX,
+    Atom,
+    ErlangRef,
+    Map,
+    Pid,
+    Term,
+    encode_term,
+)
 from masterless.adapters.erlang.rabbitmq import match_specs as rabbitmq
 from masterless.adapters.erlang.rpc.guard_programs import (
     BOOT_PROGRESS,
@@ -157,10 +165,14 @@ def _lock_query_arguments(comparison_op: str) -> Arguments:
 
 REGISTRY_LOCK: Final = RemoteCall("ets", "select", _lock_query_arguments("=:="))
 APPLICATION_LOCKS: Final = RemoteCall("ets", "select", (*_lock_query_arguments("=/="), LOCKS_MAX))
+CONNECTION_IDS: Final = RemoteCall(
+    "erlang", "nodes", (Atom("visible"), Map(((Atom("connection_id"), Atom("true")),)))
+)
 ALARMS_TIMEOUT_MS: Final = 1_000
 ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("erlang", "nodes", 0): ANYTHING,
     ("erlang", "nodes", 1): _allow_last_argument_in("known", "connected"),
+    ("erlang", "nodes", 2): (CONNECTION_IDS.arguments,),
     ("erlang", "statistics", 1): _allow_last_argument_in("run_queue"),
     ("erlang", "memory", 0): ANYTHING,
     ("erlang", "system_info", 1): _allow_last_argument_in(

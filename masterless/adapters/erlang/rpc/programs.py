@@ -233,6 +233,25 @@ LOCK_WAITERS: Final = build_program(
     ("Waiters",),
 )
 """A program that counts the processes that wait for a `global` lock, among the newest `SLICE`."""
+_LOSS_ROW: Final = ((Atom("$1"), Atom("$2")), (Atom("_"), Atom("_"), Atom("$3")))
+_LOSSES: Final = call(
+    "ets",
+    "select",
+    literal(Atom("global_lost_connections")),
+    literal([(_LOSS_ROW, [], [(([Atom("$1"), Atom("$2")], Atom("$3")),)])]),
+)
+LOSS_TIMERS: Final = build_program(
+    (
+        ("Some", _LOSSES),
+        ("Count", length_expr("Some")),
+        ("Pairs", tuple_elements_expr(1, "Some")),
+        ("Remaining", map_expr("erlang", "read_timer", tuple_elements_expr(2, "Some"))),
+    ),
+    ("Pairs", "Remaining"),
+)
+"""A program that returns the nodes of each lost connection, and the milliseconds until `global`
+forgets the loss.
+"""
 
 VIRTUAL_HOSTS: Final = build_program(
     (
@@ -279,5 +298,6 @@ PROGRAMS: Final = (
     MONITORS,
     LOCKS,
     LOCK_WAITERS,
+    LOSS_TIMERS,
     *APPLICATION_PROGRAMS,
 )
