@@ -11,7 +11,7 @@ from cluster.observe.polling.poll import PolledNode, PolledState
 from cluster.values.members import MemberState, NodeId
 from masterless.adapters.erlang.client import ErlangNode
 from masterless.adapters.erlang.dist.identity import INSPECTOR_PREFIXES
-from masterless.adapters.erlang.node_details import detail_rows
+from masterless.adapters.erlang.node_details import NodeResponses, detail_rows
 from masterless.adapters.erlang.replies import BeamNodeState
 from masterless.adapters.erlang.runtime_state import TickSettings
 
@@ -57,6 +57,20 @@ def expected_peers_by_isolated_node(
     return isolated
 
 
+def _former_peers(
+    name: NodeId, listing: ConnectedNodes, responses: NodeResponses
+) -> frozenset[NodeId]:
+    """Return the nodes that were connected to a node, if possible without the hidden ones.
+
+    A node also remembers hidden nodes, such as those of remote calls. `global` records the loss of
+    visible nodes only, but it needs a peer that reports the loss.
+    """
+    former = listing.disconnected
+    if responses.prevents_overlaps and listing.connects_all and listing.nodes:
+        former = former.intersection(node for pair in responses.lost for node in pair)
+    return former.union(*(pair for pair in responses.lost if name in pair))
+
+
 def build_node_state(member: ErlangNode, reported_nodes: Set[NodeId]) -> BeamNodeState:
     """Collect the data that the health checks need about one node.
 
@@ -66,7 +80,6 @@ def build_node_state(member: ErlangNode, reported_nodes: Set[NodeId]) -> BeamNod
     databases, schema = (
         frozenset(map(NodeId, names)) for names in (state.mnesia_nodes, state.mnesia_schema)
     )
-    lost = {name for pair in state.lost if member.name in pair for name in pair}
     detection_s = ceil(state.tick_s * (1 + 1 / state.ticks))
     return BeamNodeState(
         listing.nodes,
@@ -79,7 +92,7 @@ def build_node_state(member: ErlangNode, reported_nodes: Set[NodeId]) -> BeamNod
         detection_s,
         frozenset(
             n
-            for n in listing.disconnected | lost
+            for n in _former_peers(member.name, listing, state)
             if n not in reported_nodes and not n.startswith(INSPECTOR_PREFIXES)
         ),
         refused=state.mnesia_refused,
