@@ -145,6 +145,12 @@ _ERLANG: Final = Section(
             "A Horde member is not running on a node where the other members expect it.",
         ),
         Diagnosis(
+            "application-stopped",
+            ("shared-service-stopped",),
+            "affected",
+            "A `pg` scope, Horde instance, PubSub, tracker or ring has disappeared from a node, but its peers still run it. Only a dashboard or `--watch` can report this.",
+        ),
+        Diagnosis(
             "messages-wait",
             ("mailbox-stuck",),
             "affected",

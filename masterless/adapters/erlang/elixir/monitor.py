@@ -217,6 +217,8 @@ def _application_state_of(node: MonitoredNode, now: int) -> ApplicationState:
             for tracker in answers.libraries.trackers
         },
         presences=reader.presences,
+        scopes=reader.pg.scopes,
+        creation=node.member.creation,
     )
 
 

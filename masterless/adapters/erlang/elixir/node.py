@@ -29,6 +29,7 @@ from masterless.adapters.erlang.elixir.programs import INVENTORY
 from masterless.adapters.erlang.elixir.pubsub import PubSubState, read_pubsubs
 from masterless.adapters.erlang.elixir.remote import UNEXPECTED, RemoteReadError, RpcClient
 from masterless.adapters.erlang.elixir.rings import RingReader
+from masterless.adapters.erlang.elixir.scopes import ScopeFinder
 from masterless.adapters.erlang.elixir.syntax import format_pid
 from masterless.adapters.erlang.elixir.traffic import read_traffic
 from masterless.adapters.erlang.readers.libraries import PresenceTracker
@@ -95,6 +96,7 @@ class ApplicationReader:
         self.traffic_at = 0
         """Time of `traffic`, in microseconds since the Unix epoch."""
         self.rings = RingReader(remote)
+        self.pg = ScopeFinder(remote, node)
         self.servers = BlockedProcessReader(remote, clock)
         self.registered: frozenset[str] = frozenset()
         self.called_names: frozenset[Atom] = frozenset()
@@ -246,6 +248,7 @@ class ApplicationReader:
         for process in previous.keys() - self._hordes.keys():
             if job := self._jobs.pop(_horde_read_job_name(previous[process].state), None):
                 job.task.cancel()
+        await self.pg.refresh(self.registered, self._tables)
 
     async def _read_traffic(self, peers: frozenset[NodeId]) -> None:
         self.traffic = await read_traffic(self._remote, peers) if peers else {}

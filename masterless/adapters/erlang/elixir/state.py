@@ -40,6 +40,10 @@ class ApplicationState(NamedTuple):
     trackers: Mapping[str, int] = {}
     """The number of shards of each Phoenix tracker, such as a Presence module."""
     presences: Presences = Presences()
+    scopes: frozenset[str] = frozenset()
+    """The names of the `pg` scopes."""
+    creation: int = 0
+    """The node's creation number, which changes on every restart."""
 
 
 AppStates: TypeAlias = Mapping[NodeId, ApplicationState]

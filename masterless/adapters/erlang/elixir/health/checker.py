@@ -27,6 +27,7 @@ from masterless.adapters.erlang.elixir.health.routing import (
     find_ring_problems,
     stale_presence_findings,
 )
+from masterless.adapters.erlang.elixir.health.services import ServiceTracker
 from masterless.adapters.erlang.elixir.presence import StalePresenceDetector
 from masterless.adapters.erlang.elixir.state import AppStates, connected_pairs
 from masterless.adapters.erlang.health.checker import FindingsAndUnsettled
@@ -45,6 +46,7 @@ class ApplicationHealthChecker:
     def __init__(self) -> None:
         self._tracker = FindingDebouncer()
         self._copies = StalePresenceDetector()
+        self._services = ServiceTracker()
         self._duplicated_since: dict[tuple[str, str], int] = {}
 
     @property
@@ -73,6 +75,7 @@ class ApplicationHealthChecker:
         stale = self._copies.find_stale_copies(presences, connected_pairs(steady, presences))
         groups = (
             (find_hung_processes(steady), 0),
+            (self._services.check(states), CONVERGES_US),
             (find_horde_problems(steady, states.keys(), reported_nodes), CONVERGES_US),
             (duplicate_name_findings(steady, lasting), 0),
             (find_pubsub_problems(steady), CONVERGES_US),

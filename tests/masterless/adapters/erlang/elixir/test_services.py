@@ -1,0 +1,78 @@
+"""Tests of the detection of shared services that disappear from a node."""
+
+import pytest
+
+from masterless.adapters.erlang.dist.terms import Atom, Pid
+from masterless.adapters.erlang.elixir.health.checker import CONVERGES_US, ApplicationHealthChecker
+from masterless.adapters.erlang.elixir.horde import HordeState
+from masterless.adapters.erlang.elixir.pubsub import PubSubState
+from masterless.adapters.erlang.elixir.rings import TEMPLATE
+from masterless.adapters.erlang.elixir.state import ApplicationState
+from tests.masterless.adapters.erlang.beams import ERLANG
+from tests.masterless.adapters.erlang.polling import until
+
+A, B = "a@h", "b@h"
+SHOP = frozenset({"shop"})
+HORDE = HordeState(Atom("Elixir.Carts"), Pid(Atom(A), 1, 0, 1), True, follows_nodes=True)
+SERVICES = {
+    "chat": {"scopes": frozenset({"chat"})},
+    "Elixir.Carts": {"hordes": {"Carts": HORDE}},
+    "Elixir.Bus": {"pubsubs": {"Bus": PubSubState({}, frozenset(), frozenset())}},
+    "Elixir.Presence": {"trackers": {"Presence": 1}},
+    "libring_carts": {"rings": {"carts": TEMPLATE}},
+}
+WITHOUT = ApplicationState(frozenset(), applications=SHOP, registered=frozenset({"rex"}))
+
+
+def running(process):
+    return WITHOUT._replace(registered=frozenset({process}), **SERVICES[process])
+
+
+def findings_after(*polls):
+    """Return the findings once the last pair of states of a and b has lasted long enough."""
+    checker = ApplicationHealthChecker()
+    for number, (a, b) in enumerate((*polls, polls[-1]), start=1):
+        states = {A: a._replace(connected=frozenset({B})), B: b._replace(connected=frozenset({A}))}
+        findings, _ = checker.check(states, set(), number * CONVERGES_US)
+    return [(each.subcode, each.nodes) for each in findings]
+
+
+@pytest.mark.parametrize("process", SERVICES)
+def test_service_is_reported_until_it_returns(process):
+    both, one = (running(process),) * 2, (running(process), WITHOUT)
+    assert findings_after(both, one) == [("shared-service-stopped", (B,))]
+    assert findings_after(both, one, both) == []
+
+
+CHAT = running("chat")
+HARMLESS = {
+    "never ran there": [(CHAT, WITHOUT)],
+    "stopped everywhere": [(CHAT, CHAT), (WITHOUT, WITHOUT)],
+    "restart": [(CHAT, CHAT), (CHAT, WITHOUT._replace(creation=2))],
+    "not read yet": [(CHAT, CHAT), (CHAT, WITHOUT._replace(registered=frozenset()))],
+    "shutdown": [(CHAT, CHAT), (CHAT, WITHOUT._replace(is_changing=True))],
+    "application stopped": [
+        (CHAT, CHAT),
+        (CHAT, CHAT._replace(applications=frozenset())),
+        (CHAT, WITHOUT._replace(applications=frozenset())),
+    ],
+}
+
+
+@pytest.mark.parametrize("case", HARMLESS)
+def test_absence_with_another_explanation_is_not_reported(case):
+    assert findings_after(*HARMLESS[case]) == []
+
+
+@pytest.mark.real
+@pytest.mark.slow
+@pytest.mark.skipif(not ERLANG, reason="Debian's erlang-base is not installed")
+async def test_killed_pg_scope_is_reported_on_real_nodes(shop):
+    for node in (shop.a, shop.b):
+        assert await node.evaluate("element(1, pg:start(chat))") == "ok"
+    await until(shop.adapter, lambda poll: len(poll.rows) == 2 and not poll.unsettled)
+    await shop.b.evaluate("exit(whereis(chat), kill)")
+    (finding,) = (await until(shop.adapter, lambda poll: bool(poll.findings))).findings
+    assert (finding.subcode, finding.nodes) == ("shared-service-stopped", (shop.b.name,))
+    await shop.b.evaluate("pg:start(chat)")
+    await until(shop.adapter, lambda poll: not poll.findings)
