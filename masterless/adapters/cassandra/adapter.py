@@ -7,8 +7,8 @@
 `client` reads one node through a `connection`, and `replies` has its statements. `liveness` finds
 the node's opinion of its peers, `links` finds its broken links, `overload` finds dropped requests,
 `delivery` finds messages that don't arrive, and `placement` computes the rings. `availability`,
-`health` and `streams` turn the reports of all nodes into findings, `recovery` turns them into stages,
-and `evidence` states what they verify.
+`health`, `settings` and `streams` turn the reports of all nodes into findings, `recovery`
+turns them into stages, and `evidence` states what they verify.
 """
 
 from __future__ import annotations
@@ -50,6 +50,7 @@ from masterless.adapters.cassandra.replies import (
     NodeReport,
     to_epoch_us,
 )
+from masterless.adapters.cassandra.settings import check_settings
 from masterless.adapters.cassandra.state import ClusterState
 
 PORT: Final = 9042
@@ -178,6 +179,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             return
         yield from availability.check_availability(state)
         yield from health.check_health(state)
+        yield from map(CandidateFinding, check_settings(state))
         yield from self._recovery.check_pending_repairs(state)
         yield from self._new_replicas.check_pending_repairs()
         # A joining node has no open client port, and `availability` reports hung owners.

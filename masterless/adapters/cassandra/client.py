@@ -57,6 +57,7 @@ from masterless.adapters.cassandra.replies import (
     parse_tokens,
     where_clauses_by_row_type,
 )
+from masterless.adapters.cassandra.settings import parse_equal_settings
 from masterless.adapters.versions import parse_major_minor
 
 TERMS: Final = ErrorMessageTerms("Cassandra node", "cassandra")
@@ -305,6 +306,7 @@ class CassandraClient:
             parse_duration_us(settings.get("max_hint_window", "")),
             parse_name_list(settings.get("hinted_handoff_disabled_datacenters", "")),
             settings.get("auth_read_consistency_level", "LOCAL_QUORUM").upper(),
+            parse_equal_settings(settings),
         )
 
     async def close(self) -> None:

@@ -133,6 +133,18 @@ _CASSANDRA: Final = Section(
             "none",
             "One node owns much more of a keyspace than another node in its data centre.",
         ),
+        Diagnosis(
+            "owners-disagree",
+            ("snitches-differ",),
+            "affected",
+            "Only some nodes use `SimpleSnitch`, so the nodes choose different replicas.",
+        ),
+        Diagnosis(
+            "setup-incomplete",
+            ("settings-differ",),
+            "none",
+            "The authenticator, the authorizer, or the snitch within a data centre differs between nodes.",
+        ),
     ),
 )
 DIAGNOSES: Final = DiagnosisTable(_CASSANDRA)

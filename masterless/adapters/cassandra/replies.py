@@ -45,6 +45,13 @@ RELEASES: Final = Releases("Cassandra", oldest=(4, 1), newest=(5, 0))
 """The releases whose tables the adapter knows. Earlier releases have no `gossip_info`."""
 INTERNAL_KEYSPACES: Final = ("system", "system_schema", "system_traces", "system_distributed")
 """The keyspaces on which client requests don't depend."""
+SNITCH: Final = "endpoint_snitch"
+EQUAL_SETTINGS: Final = {
+    SNITCH: "",
+    "authenticator": "AllowAllAuthenticator",
+    "authorizer": "AllowAllAuthorizer",
+}
+"""The settings that must be equal on all nodes, each with its default."""
 
 
 class VersionRow(Struct, frozen=True):
@@ -206,7 +213,8 @@ _CONDITIONS: Final[dict[type[Struct], str]] = {
     SystemLocalRow: " WHERE key = 'local'",
     HintDispatcherRow: " WHERE name = 'HintsDispatcher'",
     SettingRow: " WHERE name IN ('hinted_handoff_enabled', 'hinted_handoff_disabled_datacenters', "
-    "'max_hint_window', 'auth_read_consistency_level')",
+    "'max_hint_window', 'auth_read_consistency_level', 'endpoint_snitch', 'authenticator', "
+    "'authenticator.class_name', 'authorizer', 'authorizer.class_name')",
 }
 
 
@@ -297,6 +305,8 @@ class Topology(Struct, frozen=True):
     """The data centres for which `nodetool disablehintsfordc` has turned hints off."""
     login_level: str
     """The consistency level at which the node reads roles and permissions."""
+    equal_settings: dict[str, str] = {}
+    """The value of each setting in `EQUAL_SETTINGS` that the node reports."""
 
 
 class NodeReport(Struct, frozen=True):

@@ -73,11 +73,12 @@ def choose_repair_step(
 def replace_repair_advice(findings: Sequence[Finding], step: RepairStep | None) -> list[Finding]:
     """Return the findings with `step` on the first alarm that it resolves, and with no other step.
 
-    If `step` is None, the first alarm that has a step of its own keeps that step.
+    If `step` is None, the first alarm that has a step of its own keeps that step. Without an alarm,
+    the first such notice does.
     """
     alarms = [finding for finding in findings if finding.alarm]
     if step is None:
-        chosen = advised = next((finding for finding in alarms if finding.next_step), None)
+        chosen = advised = next((each for each in alarms or findings if each.next_step), None)
     else:
         resolved = [finding for finding in alarms if finding.subcode in step.subcodes]
         own = [finding for finding in resolved if not {*finding.nodes}.isdisjoint(step.nodes)]

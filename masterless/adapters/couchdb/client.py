@@ -41,6 +41,7 @@ from masterless.adapters.couchdb.replies import (
     UpStatus,
     WelcomeResponse,
 )
+from masterless.adapters.couchdb.settings import select_equal_settings
 from masterless.adapters.couchdb.shard_maps import RANGE, ShardMap, ShardMaps, parse_shard_map
 from masterless.adapters.http import Decoded, HttpClient
 
@@ -62,7 +63,7 @@ ALLOWED: Final = (
     f"GET {LOCAL}/_dbs",
     rf"GET {LOCAL}/_dbs/_changes\?include_docs=true&conflicts=true&limit=\d+&since=\d+",
     f"GET {re.escape(_SPLIT_JOBS)}",
-    f"GET {LOCAL}/_config/(admins|chttpd_auth|couch_httpd_auth|cluster)",
+    f"GET {LOCAL}/_config/(admins|chttpd_auth|couch_httpd_auth|cluster|couchdb)",
     f"GET {re.escape(_MEMBER_DOCUMENTS)}",
     f"GET {_SHARD}",
     rf"GET {_SHARD}/_changes\?descending=true&limit=1",
@@ -137,6 +138,7 @@ class CouchClient:
         self._logins: LoginSettings | None = None
         self._logins_at = 0
         self._bad_placement = ""
+        self._equal_settings: dict[str, str] = {}
         self._skipped: dict[str, SkippedCheck] = {}
 
     async def fetch(self) -> NodeReply:
@@ -156,7 +158,7 @@ class CouchClient:
             name, self._address, version, membership, status, self._maps,
             self._stats, self._stats_at, self._started_at,
             self._traffic, self._splits, self._logins, tuple(self._skipped.values()),
-            self._bad_placement,
+            self._bad_placement, equal_settings=self._equal_settings,
         )  # fmt: skip
 
     async def close(self) -> None:
@@ -197,15 +199,18 @@ class CouchClient:
             self._skipped[label] = SkippedCheck(label, error.detail, (node,), error.kind == "auth")
 
     async def _update_settings(self) -> None:
-        admins, current, legacy, cluster = [
+        admins, current, legacy, cluster, server = [
             await self._get_json(f"{LOCAL}/_config/{section}", dict[str, str])
-            for section in ("admins", "chttpd_auth", "couch_httpd_auth", "cluster")
+            for section in ("admins", "chttpd_auth", "couch_httpd_auth", "cluster", "couchdb")
         ]
         settings = legacy | current
         self._logins = LoginSettings(
             settings.get("authentication_db", "_users"),
             hash(frozenset(admins.items())),
             hash(settings.get("secret", self._address)),  # A node without one generates its own.
+        )
+        self._equal_settings = select_equal_settings(
+            {"chttpd_auth": settings, "cluster": cluster, "couchdb": server}
         )
         self._bad_placement = ""
         if placement := cluster.get("placement"):

@@ -162,6 +162,12 @@ _COUCHDB: Final = Section(
             "none",
             "The nodes don't accept each other's sessions.",
         ),
+        Diagnosis(
+            "setup-incomplete",
+            ("settings-differ",),
+            "none",
+            "A setting that must be equal, such as `cluster/n` or `couchdb/uuid`, differs between nodes.",
+        ),
     ),
 )
 DIAGNOSES: Final = DiagnosisTable(_COUCHDB)

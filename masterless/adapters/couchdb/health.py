@@ -27,6 +27,7 @@ from masterless.adapters.couchdb.copies import ReplicaStates, Shard
 from masterless.adapters.couchdb.phrases import describe_databases, first_few_databases
 from masterless.adapters.couchdb.recovery import CatchUpProgress
 from masterless.adapters.couchdb.replies import OUT_OF_SERVICE
+from masterless.adapters.couchdb.settings import check_settings
 from masterless.adapters.couchdb.shard_maps import subranges_by_range
 from masterless.adapters.moved import describe_moves
 
@@ -84,6 +85,7 @@ def check_cluster(
     yield from _check_failed_shard_splits(state)
     yield from _check_shardless_members(state)
     yield from _check_incomplete_setup(state)
+    yield from check_settings(state.replies)
 
 
 # --- shard maps ------------------------------------------------------------------------------------

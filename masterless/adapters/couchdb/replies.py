@@ -208,3 +208,5 @@ class NodeReply(Struct, frozen=True):
     """The optional requests that failed."""
     bad_placement: str = ""
     """A rule of `cluster/placement` that keeps the node from creating databases."""
+    equal_settings: dict[str, str] = {}
+    """The settings that must be equal on all nodes, by their name in the form SECTION/KEY."""

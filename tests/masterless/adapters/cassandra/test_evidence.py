@@ -1,6 +1,5 @@
 """Tests of the replicas and consistency levels on which Cassandra's predictions rest."""
 
-from contextlib import AsyncExitStack
 from types import SimpleNamespace
 
 import pytest
@@ -31,12 +30,6 @@ from tests.masterless.adapters.cassandra.scenarios import (
     start,
 )
 from tests.masterless.adapters.scenario import Session
-
-
-@pytest.fixture
-async def session(monkeypatch):
-    async with AsyncExitStack() as cleanup:
-        yield Session(monkeypatch, cleanup)
 
 
 @pytest.mark.slow
