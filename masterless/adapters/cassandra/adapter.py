@@ -7,7 +7,7 @@
 `client` reads one node through a `connection`, and `replies` has its statements. `liveness` finds
 the node's opinion of its peers, `links` finds its broken links, `overload` finds dropped requests,
 `delivery` finds messages that don't arrive, and `placement` computes the rings. `availability`,
-`health`, `settings` and `streams` turn the reports of all nodes into findings, `recovery`
+`health`, `addresses`, `settings` and `streams` turn the reports of all nodes into findings, `recovery`
 turns them into stages, and `evidence` states what they verify.
 """
 
@@ -33,6 +33,7 @@ from cluster.values.observer.evidence import Evidence
 from cluster.values.observer.observed import PeerTraffic, RingLayout
 from cluster.values.snapshot import EngineInfo, HintCount, SystemTraits
 from masterless.adapters.cassandra import availability, health
+from masterless.adapters.cassandra.addresses import check_client_addresses
 from masterless.adapters.cassandra.client import TERMS, CassandraClient, NodeNames
 from masterless.adapters.cassandra.connection import Credentials
 from masterless.adapters.cassandra.delivery import DeliveryTracker
@@ -179,6 +180,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             return
         yield from availability.check_availability(state)
         yield from health.check_health(state)
+        yield from map(CandidateFinding, check_client_addresses(state))
         yield from map(CandidateFinding, check_settings(state))
         yield from self._recovery.check_pending_repairs(state)
         yield from self._new_replicas.check_pending_repairs()

@@ -341,6 +341,7 @@ def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
             cause = "gossip continues, but the client port is closed"
             step = short_step = f"run nodetool enablebinary on {joined(names, 2)}"
             rows = [state.gossip[name] for name in names if name in state.gossip]
+            step += "; if the port is open there, check whether broadcast_rpc_address is wrong"
             started_s = max((row.generation or 0 for row in rows), default=0)
             if state.at - started_s * 1_000_000 < STARTUP_US:
                 short_step = f"wait until {with_verb(names, 'has', 'have')} started"

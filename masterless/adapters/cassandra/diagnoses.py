@@ -145,6 +145,8 @@ _CASSANDRA: Final = Section(
             "none",
             "The authenticator, the authorizer, or the snitch within a data centre differs between nodes.",
         ),
+        Diagnosis('member-away', ('shared-address',), 'affected', 'Several running nodes announce the same address to clients.'),
+        Diagnosis('member-away', ('loopback-address',), 'affected', 'A node announces a loopback address to clients, although other nodes announce network addresses.'),
     ),
 )
 DIAGNOSES: Final = DiagnosisTable(_CASSANDRA)

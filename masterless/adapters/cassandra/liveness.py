@@ -12,6 +12,7 @@ advancing. Heartbeats arrive irregularly, so the time limit is short only if oth
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Mapping
 from math import log2
 from typing import Final, NamedTuple
@@ -73,9 +74,11 @@ class PeerLivenessTracker:
         self._events[client_address] = Liveness(is_up, since=now)
 
     def drop_unlisted_members(self, gossip: dict[NodeId, GossipRow]) -> None:
-        """Forget the members that the node no longer lists."""
-        addresses = {row.client_address for row in gossip.values()}
-        self._events = {a: verdict for a, verdict in self._events.items() if a in addresses}
+        """Forget the members that the node no longer lists. An event identifies a member by its
+        client address, so the events about a shared address are dropped too.
+        """
+        members = Counter(row.client_address for row in gossip.values())
+        self._events = {a: verdict for a, verdict in self._events.items() if members[a] == 1}
         self._heartbeats = {n: beat for n, beat in self._heartbeats.items() if n in gossip}
 
     def reset_heartbeat_timers(self, now: TimeUs) -> None:

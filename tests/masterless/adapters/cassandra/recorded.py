@@ -73,6 +73,8 @@ class Recorded:
         """
         self.unanswered: set[str] = set()
         """The tables whose queries get no response."""
+        self.announced: dict[str, str] = {}
+        """The members that announce the client address of another member."""
         self.disallowed_levels: set[int] = set()
         self.listed: list[str] = []
         """Additional seed nodes to pass to the adapter, besides the first node."""
@@ -168,7 +170,7 @@ class Recorded:
     def _gossip_row(self, node: str, row: dict[str, Any]) -> dict[str, Any]:
         member = row["address"]
         beats = (self.at - self._began) // 1_000_000 if member in self.nodes[node]["beating"] else 0
-        address = f"127.0.0.1:{self.port(member)}"
+        address = f"127.0.0.1:{self.port(self.announced.get(member, member))}"
         return row | {"heartbeat": row["heartbeat"] + beats, "native_address_and_port": address}
 
     async def update_servers(self) -> None:
