@@ -19,6 +19,7 @@ from cluster.observe.view.rings.ring_ranges import DegradedRanges, degraded_rang
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.cassandra.liveness import PAUSE_US
+from masterless.adapters.cassandra.overload import check_dropped_messages
 from masterless.adapters.cassandra.placement import ANY_DC
 from masterless.adapters.cassandra.replies import HIBERNATING, REMOVING, STOPPED
 from masterless.adapters.cassandra.state import ClusterState, KeyspaceGroup
@@ -101,7 +102,7 @@ def check_availability(state: ClusterState) -> Iterator[CandidateFinding]:
     )
     yield from _check_liveness_disagreement(state)
     yield from _check_client_ports(state)
-    yield from map(CandidateFinding, _check_dropped_requests(state))
+    yield from map(CandidateFinding, check_dropped_messages(state))
 
 
 def _severity_sort_key(shortage: ReplicaShortage) -> tuple[bool, bool, float]:
@@ -265,18 +266,6 @@ def _check_broken_links(state: ClusterState) -> Iterator[Finding]:
             "the nodes consider each other up, but their messages aren't sent",
             sort_nodes({name for link in links for name in link}), next_step=LINK_CAUSES,
             short_cause="messages aren't sent", short_step=LINK_STEP, subcode="link-broken",
-        )  # fmt: skip
-
-
-def _check_dropped_requests(state: ClusterState) -> Iterator[Finding]:
-    if names := sort_nodes([name for name, report in state.reports.items() if report.drops]):
-        yield Finding(
-            "answers-slow", "Requests can time out",
-            f"{with_verb(names, 'drops', 'drop')} expired messages from other nodes", names,
-            next_step="the likely causes are overload (run nodetool tpstats), long pauses (run "
-            "nodetool gcstats), and clocks that differ (run date on each node); don't restart a "
-            "node under load, because its requests would move to the other nodes",
-            short_step=f"run nodetool tpstats on {joined(names, 1)}", subcode="messages-dropped",
         )  # fmt: skip
 
 

@@ -58,6 +58,7 @@ from masterless.adapters.cassandra.replies import (
     where_clauses_by_row_type,
 )
 from masterless.adapters.cassandra.settings import parse_equal_settings
+from masterless.adapters.trouble_counters import TroubleCounter
 from masterless.adapters.versions import parse_major_minor
 
 TERMS: Final = ErrorMessageTerms("Cassandra node", "cassandra")
@@ -113,6 +114,7 @@ class CassandraClient:
         self._liveness = PeerLivenessTracker()
         self._links = BrokenLinkTracker()
         self._drops = DroppedMessageTracker()
+        self._drop_counter = TroubleCounter()
         self._topology: Topology | None = None
         self._topology_due = 0
         self._membership: object = None
@@ -244,6 +246,9 @@ class CassandraClient:
             (tuple(sorted(name_of(*_parse_host_and_port(peer)) for peer in row.peers or ())), row)
             for row in stream_rows
         )
+        own = gossip.get(self._topology.name)
+        started_at = (own.generation or 0) * 1_000_000 if own else 0
+        dropped = sum(row.expired_count for row in inbound_rows)
         return NodeReport(
             self._address,
             self._topology,
@@ -264,7 +269,8 @@ class CassandraClient:
             },
             requested_at=began_at,
             delivers_hints=delivers_hints,
-            has_ever_dropped=any(row.expired_count for row in inbound_rows),
+            has_ever_dropped=dropped > 0,
+            drop_history=self._drop_counter.update(dropped, started_at=started_at, now=at),
         )
 
     async def _read_topology(self, connection: Connection) -> Topology:

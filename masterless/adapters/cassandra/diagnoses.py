@@ -145,8 +145,30 @@ _CASSANDRA: Final = Section(
             "none",
             "The authenticator, the authorizer, or the snitch within a data centre differs between nodes.",
         ),
-        Diagnosis('member-away', ('shared-address',), 'affected', 'Several running nodes announce the same address to clients.'),
-        Diagnosis('member-away', ('loopback-address',), 'affected', 'A node announces a loopback address to clients, although other nodes announce network addresses.'),
+        Diagnosis(
+            "member-away",
+            ("shared-address",),
+            "affected",
+            "Several running nodes announce the same address to clients.",
+        ),
+        Diagnosis(
+            "member-away",
+            ("loopback-address",),
+            "affected",
+            "A node announces a loopback address to clients, although other nodes announce network addresses.",
+        ),
+        Diagnosis(
+            "unstable",
+            ("drops-recur",),
+            "none",
+            "A node has dropped expired messages in at least three episodes, and might continue.",
+        ),
+        Diagnosis(
+            "unstable",
+            ("drops-earlier",),
+            "none",
+            "A node that started within the last hour had dropped at least 100 messages before the first poll.",
+        ),
     ),
 )
 DIAGNOSES: Final = DiagnosisTable(_CASSANDRA)

@@ -5,16 +5,20 @@ cumulative, so it takes several readings. It also rises once at the end of a pau
 longer a fault by then.
 
 A slow link loses messages in bursts, so a replica with pending hints is watched for longer.
+Drops that recur after longer pauses, and those from before the first poll, are notices.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from cluster.config import TimeUs
+from cluster.observe.view.format import counted, joined, with_verb
 from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
 from masterless.adapters.cassandra.replies import InternodeInboundRow, NodeReport
+from masterless.adapters.cassandra.state import ClusterState
 
 WATCH_US: Final = 2_000_000
 """Microseconds for which a counter above zero must stay the same before it counts as steady."""
@@ -26,6 +30,13 @@ BURST_US: Final = 1_000_000
 """Microseconds within which drops count as one event."""
 RECENT_US: Final = 10_000_000
 """Microseconds for which an event is remembered. Two events are a fault."""
+EARLIER_DROPS_MIN: Final = 100
+"""Number of past drops that is worth a notice. A node can drop a few messages while it starts."""
+_NEXT_STEP: Final = (
+    "the likely causes are overload (run nodetool tpstats), long pauses (run nodetool gcstats), and "
+    "clocks that differ (run date on each node); don't restart a node under load, because its "
+    "requests would move to the other nodes"
+)
 IsDropping = bool | None
 
 
@@ -63,4 +74,36 @@ def is_catch_up_in_doubt(reports: Mapping[NodeId, NodeReport], watched_us: int) 
     return any(
         name in targets and report.has_ever_dropped and not report.drops
         for name, report in reports.items()
+    )
+
+
+def check_dropped_messages(state: ClusterState) -> Iterator[Finding]:
+    """Report the nodes that drop messages now, or else repeatedly, or else in the last hour."""
+    histories = {name: report.drop_history for name, report in state.reports.items()}
+    earlier = {
+        name: history.earlier_errors
+        for name, history in histories.items()
+        if history.earlier_errors >= EARLIER_DROPS_MIN
+    }
+    if names := tuple(name for name, report in state.reports.items() if report.drops):
+        code, subcode, impact = "answers-slow", "messages-dropped", "Requests can time out"
+        cause = f"{with_verb(names, 'drops', 'drop')} expired messages from other nodes"
+    elif names := tuple(name for name, history in histories.items() if history.is_recurring):
+        code, subcode, impact = "unstable", "drops-recur", "Requests can time out intermittently"
+        cause = f"{with_verb(names, 'keeps', 'keep')} dropping expired messages from other nodes"
+    elif names := tuple(earlier):
+        code, subcode, impact = "unstable", "drops-earlier", "Requests might have timed out"
+        messages = counted(sum(earlier.values()), "expired message")
+        cause = f"{joined(names)} dropped at least {messages} in the last hour"
+    else:
+        return
+    yield Finding(
+        code,
+        impact,
+        cause,
+        names,
+        alarm=code == "answers-slow",
+        next_step=_NEXT_STEP,
+        short_step=f"run nodetool tpstats on {joined(names, 1)}",
+        subcode=subcode,
     )

@@ -16,6 +16,7 @@ from msgspec.json import decode
 
 from cluster.values.members import Address, NodeId
 from masterless.adapters.cassandra.placement import FactorsByDc, TokenOwner
+from masterless.adapters.trouble_counters import Trouble
 from masterless.adapters.versions import Releases
 
 Row = TypeVar("Row")
@@ -340,6 +341,8 @@ class NodeReport(Struct, frozen=True):
     """Whether the node is sending hints to some peer, or None if the role can't read that."""
     has_ever_dropped: bool = False
     """Whether the node has dropped an expired message from a peer since it started."""
+    drop_history: Trouble = Trouble()
+    """The conclusions from the number of those messages over a longer time than `drops` covers."""
 
     @property
     def name(self) -> NodeId:

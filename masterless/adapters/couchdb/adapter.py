@@ -52,6 +52,7 @@ from masterless.adapters.couchdb.evidence import (
     find_skipped_checks,
 )
 from masterless.adapters.couchdb.health import check_cluster
+from masterless.adapters.couchdb.instability import InstabilityMonitor
 from masterless.adapters.couchdb.phrases import first_few_databases
 from masterless.adapters.couchdb.recovery import CatchUpProgress, RecoveryMonitor
 from masterless.adapters.couchdb.replies import NodeReply
@@ -100,6 +101,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         self.copies = ReplicaTracker()
         self._copy_reader = ReplicaReader(self._http, self.copies)
         self._recovery = RecoveryMonitor(self.copies)
+        self._instability = InstabilityMonitor()
         self._state: ClusterState | None = None
         self._seen: dict[NodeId, None] = {}
         """The current and former members, in the order in which they were first listed."""
@@ -159,6 +161,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
     ) -> Iterator[CandidateFinding]:
         if self._state is None:
             return
+        yield from map(CandidateFinding, self._instability.check(self._state, clock.now()))
         yield from check_cluster(self._state, self._differing, self._catch_ups, self.copies.faults)
         yield from self._check_unresponsive_seeds(self._state)
         yield from check_versions({name: f"CouchDB {r.version}" for name, r in replies.items()})
@@ -209,6 +212,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             poll = await super().report(responded, every_us)
             return replace(poll, unsettled=is_starting, measuring=is_starting)
         self._track_member_and_map_changes(state)
+        self._instability.update(state, clock.now())
         is_loading = not all(reply.maps.complete for reply in state.replies.values())
         self._unknown_database = None if is_loading else self._missing_database_error(state)
         if self._unknown_database is not None:

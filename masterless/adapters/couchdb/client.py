@@ -29,6 +29,7 @@ from masterless.adapters.couchdb.copies import ReplicaState, Shard, truncated_re
 from masterless.adapters.couchdb.replies import (
     ChangeFeed,
     Checkpoints,
+    CounterValue,
     FileInfo,
     LoginSettings,
     MemberDocuments,
@@ -44,6 +45,7 @@ from masterless.adapters.couchdb.replies import (
 from masterless.adapters.couchdb.settings import select_equal_settings
 from masterless.adapters.couchdb.shard_maps import RANGE, ShardMap, ShardMaps, parse_shard_map
 from masterless.adapters.http import Decoded, HttpClient
+from masterless.adapters.trouble_counters import Trouble, TroubleCounter
 
 TERMS: Final = ErrorMessageTerms("CouchDB node", "couchdb")
 LOCAL: Final = "/_node/_local"
@@ -54,12 +56,14 @@ _SPLIT_JOBS: Final = (
 )
 """The node's own shard splits. `/_reshard/jobs` would wait for every other node."""
 _MEMBER_DOCUMENTS: Final = f"{LOCAL}/_nodes/_all_docs?include_docs=true"
+_WORKER_TIMEOUTS: Final = f"{LOCAL}/_stats/fabric/worker/timeouts"
 ALLOWED: Final = (
     "GET /",
     "GET /_up",
     "GET /_membership",
     f"GET {LOCAL}",
     f"GET {LOCAL}/_system",
+    f"GET {_WORKER_TIMEOUTS}",
     f"GET {LOCAL}/_dbs",
     rf"GET {LOCAL}/_dbs/_changes\?include_docs=true&conflicts=true&limit=\d+&since=\d+",
     f"GET {re.escape(_SPLIT_JOBS)}",
@@ -99,6 +103,8 @@ STATS_INTERVAL_US: Final = 900_000
 START_TOLERANCE_US: Final = 5_000_000
 """Amount by which the start time that follows from the uptime can vary without a restart."""
 SETTINGS_INTERVAL_US: Final = 30_000_000
+COUNTER_INTERVAL_US: Final = 10_000_000
+"""Time between two requests to `_stats`. By default, CouchDB updates its values this often."""
 PACKETS_PER_LOGIN: Final = 5
 """Most packets that one request to each end of a link causes in one direction: four for the lookup
 in `_users` and its cleanup, and one for the answer to the other node's lookup.
@@ -139,6 +145,8 @@ class CouchClient:
         self._logins_at = 0
         self._bad_placement = ""
         self._equal_settings: dict[str, str] = {}
+        self._timeout_counter = TroubleCounter()
+        self._timeouts, self._timeouts_at = Trouble(), 0
         self._skipped: dict[str, SkippedCheck] = {}
 
     async def fetch(self) -> NodeReply:
@@ -152,13 +160,16 @@ class CouchClient:
         if clock.now() - self._stats_at >= STATS_INTERVAL_US:
             await self._run_optional_check("the shard splits", name, self._update_split_jobs())
             await self._update_stats()
+        if clock.now() - self._timeouts_at >= COUNTER_INTERVAL_US:
+            await self._run_optional_check("the timeouts", name, self._update_timeouts())
+            self._timeouts_at = clock.now()
         status = await self._read_up_status()
         membership = await self._get_json("/_membership", Membership)
         return NodeReply(
             name, self._address, version, membership, status, self._maps,
             self._stats, self._stats_at, self._started_at,
             self._traffic, self._splits, self._logins, tuple(self._skipped.values()),
-            self._bad_placement, equal_settings=self._equal_settings,
+            self._bad_placement, equal_settings=self._equal_settings, timeouts=self._timeouts,
         )  # fmt: skip
 
     async def close(self) -> None:
@@ -216,6 +227,12 @@ class CouchClient:
         if placement := cluster.get("placement"):
             members = await self._get_json(_MEMBER_DOCUMENTS, MemberDocuments)
             self._bad_placement = members.first_invalid_zone_rule(placement)
+
+    async def _update_timeouts(self) -> None:
+        counter = await self._get_json(_WORKER_TIMEOUTS, CounterValue)
+        self._timeouts = self._timeout_counter.update(
+            counter.value, started_at=self._started_at, now=clock.now()
+        )
 
     async def _update_split_jobs(self) -> None:
         self._splits = tuple(row.doc for row in (await self._get_json(_SPLIT_JOBS, SplitJobs)).rows)

@@ -168,6 +168,24 @@ _COUCHDB: Final = Section(
             "none",
             "A setting that must be equal, such as `cluster/n` or `couchdb/uuid`, differs between nodes.",
         ),
+        Diagnosis(
+            "unstable",
+            ("links-reconnect",),
+            "none",
+            "A connection between two running nodes has closed in at least three episodes.",
+        ),
+        Diagnosis(
+            "unstable",
+            ("timeouts-recur",),
+            "none",
+            "A node's requests to copies have timed out in at least three episodes.",
+        ),
+        Diagnosis(
+            "unstable",
+            ("timeouts-earlier",),
+            "none",
+            "A node that started within the last hour had counted at least 10 timeouts before the first poll.",
+        ),
     ),
 )
 DIAGNOSES: Final = DiagnosisTable(_COUCHDB)

@@ -10,6 +10,7 @@ from msgspec import Raw, Struct
 from cluster.values.members import Address, NodeId
 from cluster.values.observer.observed import PeerTraffic, SkippedCheck
 from masterless.adapters.couchdb.shard_maps import ShardMaps
+from masterless.adapters.trouble_counters import Trouble
 
 MAINTENANCE: Final = "maintenance_mode"
 """The status of a node whose copies take no part in reads and writes."""
@@ -84,6 +85,12 @@ class SystemStats(Struct, frozen=True):
         another counter.
         """
         return sum(size for kind, size in self.memory.items() if not kind.endswith("_used"))
+
+
+class CounterValue(Struct, frozen=True):
+    """One counter in `_stats`. It starts at 0 when the node starts."""
+
+    value: int
 
 
 class FileSizes(Struct, frozen=True):
@@ -210,3 +217,5 @@ class NodeReply(Struct, frozen=True):
     """A rule of `cluster/placement` that keeps the node from creating databases."""
     equal_settings: dict[str, str] = {}
     """The settings that must be equal on all nodes, by their name in the form SECTION/KEY."""
+    timeouts: Trouble = Trouble()
+    """The history of the requests for which a copy didn't respond to this node in time."""

@@ -68,10 +68,24 @@ class FakeNode:
     packets: int = 0
     """Number of packets that this node has sent to each peer, excluding those that polling causes.
     """
+    connected_after: dict[NodeId, int] = field(default_factory=dict[NodeId, int])
+    """Number of packets that the node had sent when its current connection to a peer was opened."""
+    timeouts: int = 0
+    started_at: float = 0.0
+    """Start time of the node on the monotonic clock."""
     requests: list[str] = field(default_factory=list[str])
     anonymous_requests: int = 0
     running: asyncio.Event = field(default_factory=asyncio.Event)
     runner: web.ServerRunner | None = None
+
+    def socket_counters(self, peer: NodeId) -> dict[str, int]:
+        sent = self.packets + 4 * len(self.requests)  # A login sends 4 packets to peers.
+        sent -= self.connected_after.get(peer, 0)
+        return {"send_cnt": sent, "send_oct": 100 * sent, "send_pend": 0}
+
+    def reconnect(self, peer: NodeId) -> None:
+        """Replace the connection to a peer, so quickly that no poll sees the gap."""
+        self.connected_after[peer] = self.packets + 4 * len(self.requests)
 
 
 class FakeCluster:
@@ -176,10 +190,11 @@ class FakeCluster:
             case []:
                 return 200, {"name": node.name}
             case ["_system"]:
-                sent = node.packets + 4 * len(node.requests)  # A login sends 4 packets to peers.
-                counters = {"send_cnt": sent, "send_oct": 100 * sent, "send_pend": 0}
-                peers = dict.fromkeys(node.connected - {node.name}, counters)
-                return 200, RECORDED["system"] | {"distribution": peers, "uptime": int(monotonic())}
+                peers = {peer: node.socket_counters(peer) for peer in node.connected - {node.name}}
+                uptime = int(monotonic() - node.started_at)
+                return 200, RECORDED["system"] | {"distribution": peers, "uptime": uptime}
+            case ["_stats", "fabric", "worker", "timeouts"]:
+                return 200, {"value": node.timeouts, "type": "counter"}
             case ["_config", section]:
                 return 200, ({"chttpd_auth": {"secret": "shared"}} | node.config).get(section, {})
             case ["_dbs", "_local_docs"]:
