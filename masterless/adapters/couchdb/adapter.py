@@ -53,6 +53,7 @@ from masterless.adapters.couchdb.evidence import (
 )
 from masterless.adapters.couchdb.health import check_cluster
 from masterless.adapters.couchdb.instability import InstabilityMonitor
+from masterless.adapters.couchdb.lost_documents import LostDocumentTracker
 from masterless.adapters.couchdb.phrases import first_few_databases
 from masterless.adapters.couchdb.recovery import CatchUpProgress, RecoveryMonitor
 from masterless.adapters.couchdb.replies import NodeReply
@@ -99,7 +100,8 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         self._http = HttpClient(TERMS, ALLOWED, options.tls, login, RESPONSE_BYTES_MAX)
         self._database = database
         self.copies = ReplicaTracker()
-        self._copy_reader = ReplicaReader(self._http, self.copies)
+        self._losses = LostDocumentTracker()
+        self._copy_reader = ReplicaReader(self._http, self.copies, self._losses)
         self._recovery = RecoveryMonitor(self.copies)
         self._instability = InstabilityMonitor()
         self._state: ClusterState | None = None
@@ -161,6 +163,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
     ) -> Iterator[CandidateFinding]:
         if self._state is None:
             return
+        yield from map(CandidateFinding, self._losses.check())
         yield from map(CandidateFinding, self._instability.check(self._state, clock.now()))
         yield from check_cluster(self._state, self._differing, self._catch_ups, self.copies.faults)
         yield from self._check_unresponsive_seeds(self._state)
@@ -213,6 +216,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             return replace(poll, unsettled=is_starting, measuring=is_starting)
         self._track_member_and_map_changes(state)
         self._instability.update(state, clock.now())
+        self._losses.forget_old_entries(state.maps, clock.now())
         is_loading = not all(reply.maps.complete for reply in state.replies.values())
         self._unknown_database = None if is_loading else self._missing_database_error(state)
         if self._unknown_database is not None:
@@ -228,6 +232,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         former = (n for n in self._seen if n not in state.members and n not in state.outsiders)
         step = choose_repair_step(state, poll.findings, self._catch_ups, self.copies.faults)
         stages = self._recovery.recovery_stages(state, self._catch_ups)
+        stages = self._losses.without_false_recovery(stages)
         has_alarm = any(finding.alarm for finding in poll.findings)
         return replace(
             poll,

@@ -26,6 +26,7 @@ from masterless.adapters.couchdb.copies import (
     Shard,
     ShardReadPlan,
 )
+from masterless.adapters.couchdb.lost_documents import LostDocumentTracker
 from masterless.adapters.http import HttpClient
 
 COPY_TIMEOUT_S: Final = 10.0
@@ -45,13 +46,15 @@ class ReplicaReader:
     it sends one request at a time to each node.
     """
 
-    def __init__(self, http: HttpClient, tracker: ReplicaTracker) -> None:
+    def __init__(
+        self, http: HttpClient, tracker: ReplicaTracker, losses: LostDocumentTracker
+    ) -> None:
         self.failures: dict[NodeId, str] = {}
         """The reason why a copy on each node couldn't be read, in the last round that had copies or
         within `DOUBT_US` before it.
         """
         self._last_errors: dict[NodeId, tuple[Shard, TimeUs]] = {}
-        self._http, self._tracker = http, tracker
+        self._http, self._tracker, self._losses = http, tracker, losses
         self._task: asyncio.Task[None] | None = None
 
     async def read_shards_if_due(self, state: ClusterState, max_wait_s: float) -> None:
@@ -134,6 +137,7 @@ class ReplicaReader:
         await read_all(probed, errors)
         complete = {shard: copies for shard, copies in readings.items() if shard not in incomplete}
         self._tracker.record_shard_reads(plan, complete, clock.now())
+        self._losses.record_shard_reads(plan, complete, clock.now())
         self._record_errors(readings)
         if plan:
             self.failures = self._recent_errors() | failures

@@ -186,6 +186,12 @@ _COUCHDB: Final = Section(
             "none",
             "A node that started within the last hour had counted at least 10 timeouts before the first poll.",
         ),
+        Diagnosis(
+            "data-lost",
+            ("documents-lost",),
+            "affected",
+            "Every copy of a range lacks documents that a former copy had.",
+        ),
     ),
 )
 DIAGNOSES: Final = DiagnosisTable(_COUCHDB)

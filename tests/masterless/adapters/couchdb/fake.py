@@ -51,6 +51,8 @@ class FakeNode:
     """The document count by shard range, where it isn't the default of 7. None means that the shard
     file is missing.
     """
+    disk: str = ""
+    """A suffix for the UUIDs of the shard files. Another value means that the files were replaced."""
     checkpoint: int = 7
     """The update sequence up to which this node's replicas have received their peers' changes."""
     page_size_max: int = 1_000
@@ -221,12 +223,14 @@ class FakeCluster:
         if rest == ["_changes"]:
             return 200, {"results": [{"seq": 7, "id": "ada"}]}
         if rest == ["_local_docs"]:
-            entry = {"source_seq": node.checkpoint, "target_uuid": node.name}
-            histories = ({peer: [entry | {"source_uuid": peer}]} for peer in self.nodes)
+            entry = {"source_seq": node.checkpoint, "target_uuid": node.name + node.disk}
+            sources = (peer.name + peer.disk for peer in self.nodes.values())
+            histories = ({uuid: [entry | {"source_uuid": uuid}]} for uuid in sources)
             return 200, {"rows": [{"doc": {"history": history}} for history in histories]}
         # `update_seq` also counts changes to `_security`, so it can be higher than the sequence
         # number of the last document change.
-        info = RECORDED["copy"] | {"uuid": node.name, "doc_count": documents, "update_seq": 8}
+        uuid = node.name + node.disk
+        info = RECORDED["copy"] | {"uuid": uuid, "doc_count": documents, "update_seq": 8}
         return 200, info | ({"sizes": {"file": 40_960}} if node.is_disk_full else {})
 
 
