@@ -3,6 +3,7 @@
 A driver connects to one node, and learns the `broadcast_rpc_address` of each other node from it.
 Cassandra resolves that setting at its start and rejects a wildcard, so each address is an IP address.
 The polls show whether an address works from here. These checks need only the announcements.
+Their findings are notices, because clients can use a proxy or translate the addresses.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ def check_client_addresses(state: ClusterState) -> Iterator[Finding]:
             f"Clients on other hosts can't connect to {joined(local)}",
             f"{announce} the loopback address {rows[local[0]].client_address}",
             local,
-            "loopback-address",
+            "address-local",
         )
     sharing = group_pairs((row.client_address, n) for n, row in rows.items() if n not in local)
     for address, names in sharing.items():
@@ -39,7 +40,7 @@ def check_client_addresses(state: ClusterState) -> Iterator[Finding]:
                 f"Drivers can't tell {joined(names)} apart",
                 f"they announce the same client address, {address}",
                 names,
-                "shared-address",
+                "address-shared",
             )
 
 
@@ -63,10 +64,11 @@ def _is_loopback_host(host: str) -> bool:
 
 def _finding(impact: str, cause: str, names: Sequence[NodeId], subcode: str) -> Finding:
     return Finding(
-        "member-away",
+        "address-differs",
         impact,
         cause,
         tuple(names),
+        alarm=False,
         next_step="in each node's cassandra.yaml, set rpc_address and broadcast_rpc_address so that "
         "clients reach that node at an address of its own, and restart the changed nodes one at a time",
         short_step="correct broadcast_rpc_address",

@@ -146,15 +146,15 @@ _CASSANDRA: Final = Section(
             "The authenticator, the authorizer, or the snitch within a data centre differs between nodes.",
         ),
         Diagnosis(
-            "member-away",
-            ("shared-address",),
-            "affected",
+            "address-differs",
+            ("address-shared",),
+            "none",
             "Several running nodes announce the same address to clients.",
         ),
         Diagnosis(
-            "member-away",
-            ("loopback-address",),
-            "affected",
+            "address-differs",
+            ("address-local",),
+            "none",
             "A node announces a loopback address to clients, although other nodes announce network addresses.",
         ),
         Diagnosis(

@@ -28,11 +28,11 @@ def problems(announced: dict[str, str], down: tuple[str, ...] = ()) -> list[tupl
 
 @pytest.mark.parametrize("loopback", ["127.0.0.1:9042", "[::1]:9042"])
 def test_loopback_among_network_addresses_is_one_finding(loopback: str) -> None:
-    assert problems({A: f"{A}:9042", B: loopback, C: loopback}) == [("loopback-address", B, C)]
+    assert problems({A: f"{A}:9042", B: loopback, C: loopback}) == [("address-local", B, C)]
 
 
 def test_default_address_on_all_nodes_is_shared() -> None:
-    assert problems(dict.fromkeys((A, B), "127.0.0.1:9042")) == [("shared-address", A, B)]
+    assert problems(dict.fromkeys((A, B), "127.0.0.1:9042")) == [("address-shared", A, B)]
 
 
 def test_forwarded_ports_are_not_reported() -> None:
@@ -45,12 +45,12 @@ def test_replacement_can_take_over_the_address_of_a_dead_node() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_listed", [False, True])
-async def test_shared_address_is_an_alarm(session: Session, is_listed: bool) -> None:
+async def test_shared_address_is_reported(session: Session, is_listed: bool) -> None:
     cluster = start(session, "healthy")
     cluster.announced[N4] = N3
     cluster.listed += [N4] * is_listed
     seen = await cluster.look(5)
-    seen.expect("member-away/shared-address", f"{N3} {N4}", str(cluster.port(N3)))
+    seen.expect("address-differs/address-shared", f"{N3} {N4}", str(cluster.port(N3)))
 
 
 @pytest.mark.slow
