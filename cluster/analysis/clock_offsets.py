@@ -3,6 +3,9 @@
 A node stamps its response after the request was sent and before the response arrives. Its offset
 therefore lies in a range that is as wide as the round trip. A late message widens that range but
 never moves the true offset out of it, so a clock is wrong only if the whole range says so.
+
+A process keeps the time with which it started, even if its system clock is set later. The offset of
+a node's timestamps can therefore outlast its cause, and only the system clocks show a wrong clock.
 """
 
 from __future__ import annotations
@@ -12,6 +15,9 @@ from typing import NamedTuple
 
 from cluster.analysis.node_clocks import clock_skew_or_zero_us
 from cluster.config import TimeUs
+from cluster.facts.envelope import Fact
+from cluster.facts.node import SnapshotTaken
+from cluster.facts.observer import ClockCompared
 from cluster.values.members import NodeId
 
 
@@ -20,12 +26,22 @@ class OffsetRange(NamedTuple):
 
     lowest_us: int
     highest_us: int
+    step_us: int = 0
+    """Microseconds by which the node's system time has been set forward since the node started."""
 
     @classmethod
-    def of_response(
-        cls, *, requested_at: TimeUs, stamped_at: TimeUs, received_at: TimeUs
-    ) -> OffsetRange:
-        return cls(stamped_at - received_at, stamped_at - requested_at)
+    def of_response(cls, fact: Fact, *, requested_at: TimeUs, received_at: TimeUs) -> OffsetRange:
+        step_us = fact.payload.clock_step_us if isinstance(fact.payload, SnapshotTaken) else 0
+        return cls(fact.at - received_at, fact.at - requested_at, clock_skew_or_zero_us(step_us, 0))
+
+    @property
+    def bounds(self) -> tuple[int, int]:
+        return self.lowest_us, self.highest_us
+
+    def between_system_clocks(self, local_step_us: int) -> OffsetRange:
+        """Return the range that the same request would give after a restart of both processes."""
+        shift_us = self.step_us - clock_skew_or_zero_us(local_step_us, 0)
+        return OffsetRange(self.lowest_us + shift_us, self.highest_us + shift_us)
 
     def nearest_to(self, offset_us: int) -> int:
         return min(max(offset_us, self.lowest_us), self.highest_us)
@@ -38,11 +54,29 @@ class OffsetRange(NamedTuple):
     @property
     def is_conclusive(self) -> bool:
         """Whether the round trip was too short to hide an offset that isn't negligible."""
-        could_be_wrong = any(clock_skew_or_zero_us(bound, 0) for bound in self)
+        could_be_wrong = any(clock_skew_or_zero_us(bound, 0) for bound in self.bounds)
         return bool(self.proven_us) or not could_be_wrong
 
 
-def proven_offsets(ranges: Mapping[NodeId, OffsetRange]) -> dict[NodeId, int]:
+def compare_clocks(ranges: Mapping[NodeId, OffsetRange], local_step_us: int) -> list[ClockCompared]:
+    """Return the result for each node. `local_step_us` is the observer's `system_step_us`.
+
+    A system clock that was set wrongly doesn't affect a running node, and isn't reported.
+    """
+    system_offsets = _proven_offsets(
+        {node: each.between_system_clocks(local_step_us) for node, each in ranges.items()}
+    )
+    results: list[ClockCompared] = []
+    for node, ahead_us in _proven_offsets(ranges).items():
+        if ahead_us:
+            correction_us = system_offsets[node] - ahead_us
+            results.append(ClockCompared(node, ahead_us, correction_us, ranges[node].step_us))
+        else:
+            results.append(ClockCompared(node, 0))
+    return results
+
+
+def _proven_offsets(ranges: Mapping[NodeId, OffsetRange]) -> dict[NodeId, int]:
     """Return how far each node's clock is ahead of the local clock, or 0 if that is negligible.
 
     If the local clock is wrong, all nodes have an offset. Each node then gets the value in its range
@@ -64,4 +98,4 @@ def _common_offset_us(ranges: Collection[OffsetRange]) -> int:
         distance_us = sum(abs(each.nearest_to(offset_us) - offset_us) for each in ranges)
         return distance_us, abs(offset_us)
 
-    return min((bound for each in ranges for bound in each), key=misfit)
+    return min((bound for each in ranges for bound in each.bounds), key=misfit)

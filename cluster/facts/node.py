@@ -182,6 +182,10 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """The node's version of masterless. Empty for external systems and versions before 0.16."""
     unseen_members: tuple[NodeId, ...] = ()
     """The unreachable members because of which this node can't report that a key doesn't exist."""
+    clock_step_us: int = 0
+    """Microseconds by which the system time has been set forward since the node started. The node's
+    timestamps don't follow such a step. 0 for simulated nodes and earlier releases.
+    """
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):

@@ -109,9 +109,18 @@ class ClockCompared(Struct, frozen=True, array_like=True, tag="clock.off"):
 
     subject: NodeId
     ahead_us: int
-    """Offset of the node's clock, in microseconds. Negative if the clock is behind, and 0 if the
+    """Offset of the node's timestamps, in microseconds. Negative if they are behind, and 0 if the
     offset is negligible.
     """
+    correction_us: int = 0
+    """Change of the offset between the two system clocks since the node and the observer started."""
+    step_us: int = 0
+    """The node's `SnapshotTaken.clock_step_us`, or 0 if that or `ahead_us` is negligible."""
+
+    @property
+    def system_ahead_us(self) -> int:
+        """Offset between the system clocks of the node and the observer, in microseconds."""
+        return self.ahead_us + self.correction_us
 
 
 class WorkloadCounted(Struct, frozen=True, array_like=True, tag="load.count"):

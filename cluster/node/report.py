@@ -211,6 +211,7 @@ class NodeStatusReporter(Struct):
             recent=self.operations.summarize(self.out.now),
             path_problems=self.measured.path_problems,
             disk_usage=self.measured.disk_usage,
+            clock_step_us=self.measured.clock_step_us,
             voting=sources.coordinator.policy.voting_state(),
             lost_partitions=self._lost_partitions(),
             other_clusters=sources.members.other_clusters.status_rows(),

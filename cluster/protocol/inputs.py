@@ -423,6 +423,8 @@ class ProcessMeasured(Struct, frozen=True):
     """Duration of the latest disk commit, or 0 if the disk was idle since the previous measurement."""
     disk_usage: DiskUsage | None = None
     """The latest measurement of the disk, or None if the driver has none."""
+    clock_step_us: int = 0
+    """Microseconds by which the system time has been set forward since the process started."""
 
 
 Input = (

@@ -398,6 +398,7 @@ class Driver:
                 disk_cause=self._store.health.last_error_cause,
                 commit_us=self._store.commit_timer.take_sample_us(),
                 disk_usage=self._store.usage.latest,
+                clock_step_us=clock.system_step_us(),
             )
         )
         self._lag_us = 0

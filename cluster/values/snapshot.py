@@ -6,6 +6,7 @@ from typing import Final, Literal
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.values.members import NOBODY, Address, Claim, NodeId
 from cluster.values.rooms import Token
@@ -262,6 +263,17 @@ class RecentOperations(Struct, frozen=True, array_like=True, gc=False):
     """Time at which a valid write last failed, on the node's clock. 0 for earlier releases."""
     write_saved_at: int = 0
     """End of the last interval in which a write succeeded. 0 for earlier releases."""
+
+    def later_by(self, shift_us: int) -> RecentOperations:
+        """Return the counts with `shift_us` added to their times, except to 0, which means "never"."""
+        if not shift_us:
+            return self
+        return replace(
+            self,
+            errors=tuple(replace(each, last_at=each.last_at + shift_us) for each in self.errors),
+            write_failed_at=self.write_failed_at and self.write_failed_at + shift_us,
+            write_saved_at=self.write_saved_at and self.write_saved_at + shift_us,
+        )
 
     @property
     def key_requests(self) -> ValidRequests:

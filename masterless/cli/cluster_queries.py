@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from cluster.analysis.clock_offsets import OffsetRange, proven_offsets
+from cluster.analysis.clock_offsets import OffsetRange, compare_clocks
 from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
 from cluster.client.failure_table import (
     describe_failure,
@@ -44,7 +44,7 @@ from cluster.observe.sources.old_nodes import is_from_old_node
 from cluster.observe.sources.routed import check_route_to_members, locate_members
 from cluster.observe.tunnels.opening import current_tunnel
 from cluster.observe.view.model import OBSERVER, ClusterView
-from cluster.runtime.clock import now
+from cluster.runtime.clock import now, system_step_us
 from cluster.runtime.http_api.http_client import HANGS, REFUSES, api_failure, is_tls_enabled
 from cluster.util.errors import ErrorText
 from cluster.util.undecodable import UNDECODABLE
@@ -138,8 +138,7 @@ def _compare_clocks(
     ]
     repeated, _ = _query_members(_fetch_snapshot, send, undecided, error_type)
     ranges |= {snapshot.fact.node: snapshot.offset for snapshot in repeated.values()}
-    offsets = proven_offsets(ranges)
-    return [ClockCompared(node, ahead_us) for node, ahead_us in offsets.items() if ahead_us]
+    return [each for each in compare_clocks(ranges, system_step_us()) if each.ahead_us]
 
 
 def _with_logs(send: RequestSender, logs: dict[str, ConnectionLog]) -> RequestSender:
@@ -421,9 +420,7 @@ def _fetch_snapshot(send: RequestSender, address: str) -> _NodeSnapshot | None:
     received_at = now()
     if is_from_old_node(fact, body):
         raise _old_node_error(fact.node, address)
-    offset = OffsetRange.of_response(
-        requested_at=requested_at, stamped_at=fact.at, received_at=received_at
-    )
+    offset = OffsetRange.of_response(fact, requested_at=requested_at, received_at=received_at)
     (arrived,) = to_local_time([fact], clock_skew_or_zero_us(fact.at, received_at))
     return _NodeSnapshot(arrived, Address(address), offset)
 

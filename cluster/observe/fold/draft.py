@@ -399,7 +399,13 @@ class ViewDraft:
 
     def record_clock_skew(self, _: Fact, payload: ClockCompared) -> None:
         node = self.node(payload.subject)
-        self.nodes[payload.subject] = replace(node, clock_ahead_us=payload.ahead_us)
+        self.nodes[payload.subject] = replace(
+            node,
+            clock_ahead_us=payload.system_ahead_us,
+            clock_correction_us=payload.correction_us,
+            clock_step_us=payload.step_us,
+            recent=node.recent.later_by(payload.correction_us - node.clock_correction_us),
+        )
 
     def on_key_followed(self, fact: Fact, payload: KeyFollowed) -> None:
         self.followed = follow_key(self.followed, fact.at, payload)

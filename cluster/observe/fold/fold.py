@@ -115,7 +115,7 @@ from cluster.observe.fold.observed import Observation
 from cluster.observe.stories.message_terms import labels_for_message_kind
 from cluster.observe.view.format import Phrase, counted, format_bytes, joined
 from cluster.observe.view.model import ClusterView, NodeView
-from cluster.observe.wording.event_log import clock_skew_text
+from cluster.observe.wording.event_log import describe_clock_comparison
 from cluster.values.key_names import key_label
 from cluster.values.snapshot import FollowedMaster
 
@@ -372,7 +372,7 @@ KINDS: Final[dict[type[Struct], FactHandlers]] = dict((
     _handler_entry(WindowTried, log_lines.describe_connection_check, update_view=ViewDraft.on_connection_checked),
     _handler_entry(
         ClockCompared,
-        lambda p, *_: clock_skew_text(f"{p.subject}'s", p.ahead_us),
+        lambda p, *_: describe_clock_comparison(p),
         update_view=ViewDraft.record_clock_skew,
     ),
     _handler_entry(WorkloadCounted, log_lines.describe_workload_counts, update_view=ViewDraft.on_workload_counted),

@@ -109,7 +109,7 @@ def _with_reported_state(
         blocked_keys=report.blocked_keys,
         repeated_restarts=report.repeated_restarts,
         returned_empty=report.returned_empty,
-        recent=report.recent,
+        recent=report.recent.later_by(node.clock_correction_us),
         path_problems=report.path_problems,
         room_code=report.room_code,
         voting=report.voting,

@@ -297,9 +297,7 @@ class LiveSource:
             fact = decode_fact(await self._fetch_body(address, "/snapshot"))
         except UNDECODABLE:
             return None
-        return OffsetRange.of_response(
-            requested_at=requested_at, stamped_at=fact.at, received_at=self._now()
-        )
+        return OffsetRange.of_response(fact, requested_at=requested_at, received_at=self._now())
 
     async def _fetch_body(self, address: Address, path: str) -> bytes:
         """Return a node's response in MessagePack, or an empty body if the request fails."""

@@ -380,7 +380,7 @@ class NodeView(Struct, frozen=True, gc=False):
     complete.
     """
     recent: RecentOperations = NO_OPERATIONS
-    """The node's recent operation counts, as last reported."""
+    """The node's recent operation counts, as last reported. Its times are `clock_ahead_us` ahead."""
     path_problems: tuple[PathProblem, ...] = ()
     """Peers with which only some of this node's traffic gets through."""
     room_code: RoomCode | None = None
@@ -452,6 +452,15 @@ class NodeView(Struct, frozen=True, gc=False):
     """The nodes that this node ignores, because their version is too old."""
     unseen_members: tuple[NodeId, ...] = ()
     """The unreachable members because of which this node can't report that a key doesn't exist."""
+    clock_correction_us: int = 0
+    """The part of `clock_ahead_us` that the node's timestamps lack, because a system clock was set."""
+    clock_step_us: int = 0
+    """The step of the node's system clock that has left its timestamps wrong until a restart, or 0."""
+
+    @property
+    def timestamps_ahead_us(self) -> int:
+        """The offset of the node's own timestamps from the observer's, if it is significant."""
+        return self.clock_ahead_us - self.clock_correction_us
 
     @property
     def has_closed_port(self) -> bool:

@@ -10,6 +10,7 @@ from typing import Final
 
 from cluster.analysis.incidents.member_views import find_replacement_masters
 from cluster.facts.node import FaultHealed, FaultInjected
+from cluster.facts.observer import ClockCompared
 from cluster.observe.view.format import Phrase, Tone, duration, join_spaced, joined
 from cluster.observe.view.model import Upkeep
 from cluster.observe.view.rooms import BurstKind, RoomEventBurst, RoomsRecovery
@@ -143,6 +144,19 @@ def clock_skew_text(owner: str, offset_us: int) -> Phrase:
         return Phrase(f"{owner} clock is correct again", "good")
     direction = "ahead" if offset_us > 0 else "behind"
     return Phrase(f"{owner} clock is {duration(abs(offset_us))} {direction}", "warn")
+
+
+def outdated_time_text(name: NodeId, step_us: int) -> str:
+    """Describe a node that has kept its time after a step of its system clock."""
+    offset = f"{duration(abs(step_us))} {'behind' if step_us > 0 else 'ahead'}"
+    return f"{name} started before its host's time was corrected, so its timestamps are {offset}"
+
+
+def describe_clock_comparison(result: ClockCompared) -> Phrase:
+    if result.step_us and not result.system_ahead_us:
+        text = outdated_time_text(result.subject, result.step_us)
+        return Phrase(f"{text} until it restarts", "warn")
+    return clock_skew_text(f"{result.subject}'s", result.system_ahead_us)
 
 
 def isolated_nodes_text(names: Sequence[NodeId]) -> str:

@@ -186,7 +186,7 @@ class EpisodeRecorder:
         assert isinstance(copy, CopyObserved)
         if copy.held is None or copy.key != followed.key:
             return
-        ahead_us = state.node(copy.subject).clock_ahead_us
+        ahead_us = state.node(copy.subject).timestamps_ahead_us
         repairs = list(reported_repairs(copy.held, followed, ahead_us))
         changed_at = before.copies.get(copy.subject, ObservedCopy()).changed_at
         for repair in repairs:
@@ -354,7 +354,7 @@ def _with_polled_copies(
     episode: Episode, state: DraftState, scope: Scope, nodes: Iterable[NodeId]
 ) -> Episode:
     for name in nodes:
-        ahead_us = state.node(name).clock_ahead_us
+        ahead_us = state.node(name).timestamps_ahead_us
         episode = with_polled_copy(episode, scope, state.followed, name, ahead_us)
     return episode
 

@@ -75,3 +75,19 @@ async def test_only_a_conclusive_measurement_clears_an_offset() -> None:
     for expected in ([-2 * SECOND], [-2 * SECOND], [-2 * SECOND, 0], [-2 * SECOND, 0]):
         await watcher.check()
         assert [each.ahead_us for each in reports] == expected
+
+
+async def test_correction_is_noticed_although_the_stream_keeps_its_offset() -> None:
+    hour = 3_600 * SECOND
+    results = iter([OffsetRange(-hour, -hour), OffsetRange(-hour, -hour, step_us=hour)])
+
+    async def measure(_address: Address) -> OffsetRange | None:
+        return next(results)  # A third measurement would fail.
+
+    streams, reports = NodeClocks(), list[ClockCompared]()
+    watcher = ClockWatcher(streams, lambda: {N1: Address("h:1")}, measure, reports.append)
+    streams.update_offset(N1, 2 * hour, 3 * hour)
+    for _ in range(3):
+        await watcher.check()
+    offsets = [(each.ahead_us, each.system_ahead_us) for each in reports]
+    assert offsets == [(-hour, -hour), (-hour, 0)]

@@ -90,3 +90,44 @@ def test_only_an_offset_that_no_delay_explains_is_reported(
     clocks = [each for each in health.findings if each.code == "clock-skew"]
     assert [(each.subcode, list(each.nodes)) for each in clocks] == expected
     assert not health.alarms
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("ahead_s", "steps_s", "local_step_s", "expected"),
+    [
+        ((0, 0, -3_600), (0, 0, 3_600), 0, []),
+        ((0, 0, 3_600), (0, 0, -3_600), 0, []),
+        ((-3_600, -3_600, -3_600), (3_600, 3_600, 3_600), 0, []),
+        ((3_600, 3_600, 3_600), (0, 0, 0), 3_600, []),
+        ((0, 0, -3_600), (0, 0, 60), 0, [("node", ["n3"])]),
+        ((0, -3_600, -3_600), (0, 0, 3_600), 0, [("node", ["n2"])]),
+        ((0, 0, 0), (0, 0, 3_600), 0, []),
+    ],
+)
+def test_corrected_clock_is_not_blamed(
+    snapshots: dict[str, Fact],
+    monkeypatch: pytest.MonkeyPatch,
+    ahead_s: Sequence[int],
+    steps_s: Sequence[int],
+    local_step_s: int,
+    expected: list[tuple[str, list[str]]],
+) -> None:
+    now = snapshots["n1:1"].at
+
+    def send(address: str, *_request: object) -> tuple[int, dict[str, str], bytes]:
+        index, snapshot = list(snapshots).index(address), snapshots[address]
+        (fact,) = to_local_time([snapshot], snapshot.at - now - ahead_s[index] * SECOND)
+        assert isinstance(fact.payload, SnapshotTaken)
+        recent = replace(fact.payload.recent, write_saved_at=fact.at)
+        payload = replace(fact.payload, clock_step_us=steps_s[index] * SECOND, recent=recent)
+        return 200, {}, msgspec.msgpack.encode(replace(fact, payload=payload))
+
+    monkeypatch.setattr(cluster_queries, "now", lambda: now)
+    monkeypatch.setattr(cluster_queries, "system_step_us", lambda: local_step_s * SECOND)
+    view, at = cluster_queries.fetch_cluster_view(send, "n1:1", CommandError)
+    clocks = [each for each in assess_health(view, at).findings if each.code == "clock-skew"]
+    assert [(each.subcode, list(each.nodes)) for each in clocks] == expected
+    nodes = view.nodes.values()
+    assert tuple(node.timestamps_ahead_us // SECOND for node in nodes) == ahead_s
+    assert {node.recent.write_saved_at - node.clock_ahead_us for node in nodes} == {now}
