@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 from ssl import SSLContext
 from typing import Final
 
 import aiohttp
 from yarl import URL
 
-from cluster.client.network.aiohttp_failures import failure_of_aiohttp_error
+from cluster.client.network.aiohttp_failures import failure_of_aiohttp_error, logged_stage
+from cluster.client.network.connection_log import ConnectionLog, log_connections
 from cluster.client.network.connector import RoutedConnector, verify_member_names
-from cluster.client.network.forking import disable_after_fork
 from cluster.client.network.gossip_port import is_gossip_port, is_plaintext_response
 from cluster.client.network.heartbeat import LAST_CHANCE_S, StreamIdleTimer
-from cluster.client.network.routing import current_route
 from cluster.client.network.tls import client_context
 from cluster.client.network.transport import (
     ANSWER_BYTES_MAX,
@@ -95,24 +93,15 @@ class AsyncTransport:
     ) -> None:
         self._timeout_s = timeout_s
         self._scheme = "https" if tls else "http"
-        self._tls = client_context() if tls is True else tls or True
+        self._tls = client_context() if tls is True else tls or None
         self._stream_session: aiohttp.ClientSession | None = None
         headers = {"Authorization": f"Bearer {token}"} if token else {}
         self.session = aiohttp.ClientSession(
-            connector=self._create_connector(CONNECTIONS_MAX),
+            connector=RoutedConnector(self._tls, limit=CONNECTIONS_MAX),
             timeout=aiohttp.ClientTimeout(total=timeout_s, connect=timeout_s * CONNECT_SHARE),
             headers=headers,
             auto_decompress=False,  # A value is returned as it was stored.
             middlewares=(verify_member_names,),
-        )
-
-    def _create_connector(self, limit: int) -> aiohttp.BaseConnector:
-        if current_route() is not None:
-            return RoutedConnector(None if isinstance(self._tls, bool) else self._tls, limit=limit)
-        return aiohttp.TCPConnector(
-            ssl=self._tls,
-            limit=limit,
-            socket_factory=lambda info: disable_after_fork(socket.socket(*info[:3])),
         )
 
     def url(self, address: str, path: str) -> URL:
@@ -130,20 +119,22 @@ class AsyncTransport:
             await asyncio.sleep(0)
         if self.session.closed:
             raise client_closed_error(address)
+        log = ConnectionLog()
         try:
-            async with self.session.request(
-                request.method,
-                self.url(address, request.path),
-                data=request.body or None,
-                headers=request.headers,
-                allow_redirects=False,
-                middlewares=(_prevent_retry, verify_member_names) if at_most_once else None,
-            ) as response:
-                return await _read_reply(response)
+            with log_connections(log):
+                async with self.session.request(
+                    request.method,
+                    self.url(address, request.path),
+                    data=request.body or None,
+                    headers=request.headers,
+                    allow_redirects=False,
+                    middlewares=(_prevent_retry, verify_member_names) if at_most_once else None,
+                ) as response:
+                    return await _read_reply(response)
         except _NoRetryError as wrapper:
-            raise await _to_transport_error(address, wrapper.error) from wrapper.error
+            raise await _to_transport_error(address, wrapper.error, log) from wrapper.error
         except FAILURES as error:
-            raise await _to_transport_error(address, error) from error
+            raise await _to_transport_error(address, error, log) from error
 
     async def open_stream(
         self, address: str, request: Request
@@ -151,21 +142,25 @@ class AsyncTransport:
         """Send a request for a streaming response. Return the response and a stream of its lines.
         The stream is None unless the status is 200. Raises TransportError.
         """
+        log = ConnectionLog()
         try:
-            async with asyncio.timeout(self._timeout_s):
-                response = await self._get_stream_session().get(
-                    self.url(address, request.path),
-                    headers=request.headers,
-                    timeout=aiohttp.ClientTimeout(),
-                    allow_redirects=False,
-                )
-                if response.status == 200:
-                    reply = HttpReply(200, dict(response.headers), b"")
-                    return reply, AsyncLineStream(response, StreamIdleTimer(reply, self._timeout_s))
-                async with response:
-                    return await _read_reply(response), None
+            with log_connections(log):
+                async with asyncio.timeout(self._timeout_s):
+                    response = await self._get_stream_session().get(
+                        self.url(address, request.path),
+                        headers=request.headers,
+                        timeout=aiohttp.ClientTimeout(),
+                        allow_redirects=False,
+                    )
+                    if response.status == 200:
+                        reply = HttpReply(200, dict(response.headers), b"")
+                        return reply, AsyncLineStream(
+                            response, StreamIdleTimer(reply, self._timeout_s)
+                        )
+                    async with response:
+                        return await _read_reply(response), None
         except FAILURES as error:
-            raise await _to_transport_error(address, error) from error
+            raise await _to_transport_error(address, error, log) from error
 
     async def close(self) -> None:
         await self.session.close()
@@ -180,7 +175,7 @@ class AsyncTransport:
             raise RuntimeError("the client is closed")
         if self._stream_session is None:
             self._stream_session = aiohttp.ClientSession(
-                connector=self._create_connector(0),
+                connector=RoutedConnector(self._tls, limit=0),
                 headers=self.session.headers,
                 auto_decompress=False,
             )
@@ -217,7 +212,7 @@ async def _prevent_retry(
         raise _NoRetryError(error) from error
 
 
-async def _to_transport_error(address: str, error: Exception) -> TransportError:
+async def _to_transport_error(address: str, error: Exception, log: ConnectionLog) -> TransportError:
     sent = not isinstance(error, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError)
     kind: TransportErrorKind = "closed"
     if isinstance(error, aiohttp.ClientSSLError):
@@ -231,5 +226,7 @@ async def _to_transport_error(address: str, error: Exception) -> TransportError:
         kind = "timeout"
     elif isinstance(error, aiohttp.ClientResponseError):
         kind = "protocol"
-    failure = failure_of_aiohttp_error(address, error, "request" if sent else "connect")
+    has_reused_connection = sent and log.accepted is None
+    stage = "request" if has_reused_connection else logged_stage(log)
+    failure = failure_of_aiohttp_error(address, error, stage)
     return TransportError(address, kind, error, sent=sent, failure=failure)

@@ -1,4 +1,4 @@
-"""Opens the inspector's connections. `open_socket` is the only function that does so.
+"""Opens all asynchronous connections. `open_socket` is the only function that does so.
 
 Callers pass the host that a node announces, and never resolve it, because the name might be valid
 only at the far end of the route (see `cluster.client.network.routing`). TLS verifies that same name.
@@ -17,7 +17,7 @@ from threading import Thread
 from typing import Any, Final
 
 from cluster.client.network.connection_log import current_connection_log
-from cluster.client.network.routing import cancel_connect, current_route
+from cluster.client.network.routing import cancel_connect, current_route, most_informative_error
 
 NEXT_ADDRESS_S: Final = 1.0
 """Seconds after which the next address of a host is tried, if the host has another."""
@@ -100,8 +100,7 @@ async def open_direct_socket(host: str, port: int) -> socket.socket:
                 return await _connect(info[0], info[4])
         except OSError as error:
             errors.append(error)
-    # A refusal shows that the host is up, so it is more informative than another address's error.
-    raise next((e for e in errors if isinstance(e, ConnectionRefusedError)), errors[-1])
+    raise most_informative_error(errors)
 
 
 async def _getaddrinfo(host: str, port: int) -> list[Any]:

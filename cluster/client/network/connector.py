@@ -13,6 +13,7 @@ from aiohttp.client_proto import ResponseHandler
 
 from cluster.client.network.connection_log import log_handshake
 from cluster.client.network.connections import open_socket
+from cluster.client.network.forking import disable_after_fork
 from cluster.client.network.hostnames import is_name_mismatch, names_to_verify, prefer_name
 
 _default_tls = cache(ssl.create_default_context)
@@ -39,7 +40,7 @@ class RoutedConnector(aiohttp.BaseConnector):
         name = (req.server_hostname or host).rstrip(".")
         try:
             async with asyncio.timeout(timeout.sock_connect):
-                sock = await open_socket(host, req.port or 0)
+                sock = disable_after_fork(await open_socket(host, req.port or 0))
                 with log_handshake(name) if tls else nullcontext():
                     _, protocol = await loop.create_connection(
                         lambda: ResponseHandler(loop),

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import errno
 import socket
 import ssl
 from http.client import HTTPException
 from typing import Final, Literal
 
 from cluster.client.errors import ClientError
+from cluster.client.network.routing import NO_ROUTE_CODES
 from cluster.client.network.tls_errors import classify_tls_error, tls_error_detail
 from cluster.client.protocol import GOSSIP_PORT, ResponseTooLongError, TransportError, error_reason
 from cluster.values.observer.request_failures import FailureKind, RequestFailure
@@ -18,7 +18,6 @@ Stage = Literal["connect", "handshake", "request"]
 
 NOT_A_NODE: Final = "it is not in the format of a masterless node"
 """The detail of a complete HTTP response whose body can't be decoded."""
-_NO_ROUTE: Final = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENETDOWN)
 _IP_ADDRESS_MISMATCH: Final = 64
 """OpenSSL's verification code for a certificate that doesn't list the IP address."""
 _TIMEOUT_AT: Final[dict[Stage, FailureKind]] = {
@@ -49,7 +48,7 @@ def failure_of_exception(address: str, error: BaseException, stage: Stage) -> Re
         kind = "unresolved"
     elif isinstance(error, HTTPException | ResponseTooLongError):
         kind = "unreadable"
-    elif isinstance(error, OSError) and error.errno in _NO_ROUTE:
+    elif isinstance(error, OSError) and error.errno in NO_ROUTE_CODES:
         kind = "unreachable"
     return RequestFailure(kind, address, error_reason(error))
 

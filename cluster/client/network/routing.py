@@ -6,14 +6,17 @@
 
 from __future__ import annotations
 
+import errno
 import socket
-from collections.abc import Generator
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Final, Protocol
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
+
+NO_ROUTE_CODES: Final = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENETDOWN)
 
 
 class RouteBlockedError(OSError):
@@ -83,11 +86,29 @@ def cancel_connect(attempt: Future[socket.socket]) -> None:
         attempt.add_done_callback(lambda done: done.exception() or done.result().close())
 
 
+def most_informative_error(errors: Sequence[Exception]) -> Exception:
+    """Return the error that stands for a host, given the errors of all its addresses.
+
+    A refusal shows that the host is up, and a timeout that this computer has a route. The other
+    errors often mean only that this computer lacks IPv6.
+    """
+
+    def rank(error: Exception) -> tuple[bool, bool, bool]:
+        lacks_route = isinstance(error, OSError) and error.errno in NO_ROUTE_CODES
+        is_refusal = isinstance(error, ConnectionRefusedError)
+        return is_refusal, isinstance(error, TimeoutError), lacks_route
+
+    return max(reversed(errors), key=rank)
+
+
 def open_blocking_socket(host: str, port: int, timeout_s: float) -> socket.socket:
     """Open a TCP connection over the current route, and return a socket with this timeout."""
     route = current_route()
     if route is None:
-        return socket.create_connection((host, port), timeout_s)
+        try:
+            return socket.create_connection((host, port), timeout_s, all_errors=True)
+        except ExceptionGroup as group:
+            raise most_informative_error(group.exceptions) from None
     attempt = route.connect(host, port)
     try:
         sock = attempt.result(timeout_s)
