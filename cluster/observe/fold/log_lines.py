@@ -54,6 +54,7 @@ from cluster.facts.node import (
     WritesDiscarded,
 )
 from cluster.facts.observer import (
+    FailuresObserved,
     ProcessObserved,
     RoomCounted,
     ServiceObserved,
@@ -507,9 +508,9 @@ def describe_room_counts(payload: RoomCounted, *_: object) -> Phrase:
 
 def describe_observation(payload: Observation, _: Fact, before: ViewDraft) -> Phrase | None:
     # Observations expire when the last node stops responding, which is not a change in the system.
-    return (
-        describe_observed_change(before.observed, payload) if _has_connected_nodes(before) else None
-    )
+    if _has_connected_nodes(before) or isinstance(payload, FailuresObserved):
+        return describe_observed_change(before.observed, payload)
+    return None
 
 
 def _has_connected_nodes(view: ViewDraft) -> bool:

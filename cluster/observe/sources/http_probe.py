@@ -25,7 +25,8 @@ async def probe_http_api(
     session: ClientSession, address: Address, timeout_s: float
 ) -> RequestFailure | None:
     """Send a health check without a token, and return the cause if new clients can't be served. A
-    node that responds counts as serving, even if it isn't ready, unless it is overloaded.
+    node that responds counts as serving, even if it isn't ready, unless it is overloaded. A proxy's
+    own server error doesn't count, although a stream that the proxy has opened earlier can stay open.
     """
     from aiohttp import ClientError, ClientTimeout
 
@@ -38,20 +39,27 @@ async def probe_http_api(
             async with session.get(
                 f"{base_url(address)}/healthz?ready=1", timeout=timeout
             ) as reply:
-                code = await _read_error_code(reply)
+                body = await _read_error_body(reply)
     except (ClientError, OSError) as error:
         failure = failure_of_aiohttp_error(address, error, logged_stage(log))
         return await asyncio.to_thread(with_port_check, failure, uses_tls=is_tls_enabled())
-    failure = failure_of_status(address, reply.status, is_node=True, code=code)
-    return failure if failure.kind in ("overloaded", "gossip-port") else None
+    failure = failure_of_status(address, reply.status, is_node=True, code=str(body.get("error")))
+    # A proxy can replace the header of a node's response, but it keeps the body.
+    is_from_node = reply.headers.get("Server") == "masterless" or "ready" in body
+    if failure.kind in ("overloaded", "gossip-port") or (reply.status >= 500 and not is_from_node):
+        return failure
+    return None
 
 
-async def _read_error_code(response: ClientResponse) -> str:
-    """Return the code in a node's error response, or an empty string for any other response."""
-    if response.ok or not 0 < (response.content_length or 0) <= _ERROR_BYTES_MAX:
-        return ""
+async def _read_error_body(response: ClientResponse) -> dict[str, object]:
+    """Return the JSON object in an error response, or an empty one for any other response."""
+    if response.ok:
+        return {}
     try:
-        body = msgspec.json.decode(await response.read(), type=dict)
+        body = await response.content.readexactly(_ERROR_BYTES_MAX)
+    except asyncio.IncompleteReadError as end:
+        body = end.partial
+    try:
+        return msgspec.json.decode(body, type=dict[str, object])
     except UNDECODABLE:
-        return ""
-    return str(body.get("error", ""))
+        return {}
