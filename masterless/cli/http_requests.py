@@ -142,6 +142,8 @@ def _describe_client_error(
             message, EXIT_UNREACHABLE, "outcome-unknown" if is_unknown else "no-answer"
         )
     message = f"request to {address} failed ({error.code}): {error.detail}"
+    if failure.kind == "token-rejected":  # A wrong token has the code "no token" too.
+        message = f"request to {address} failed: {error.detail}"
     if failure.kind == "overloaded":
         return OverloadError(f"{message.rstrip('.')}. {direct_step(failure)}")
     if failure.kind in ("token-rejected", "token-scope"):

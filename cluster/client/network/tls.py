@@ -178,10 +178,11 @@ def _load_files(
         context.missing_ca_file = default_ca_file
     if default_ca_file in (context.missing_ca_file, os.devnull):
         default_ca_file = ""  # OpenSSL finds no CAs there, and continues.
-    for file in (ca_file, default_ca_file, cert_file, key_file):
+    if default_ca_file:
+        _check_default_ca_file(default_ca_file)
+    for file in (ca_file, cert_file, key_file):
         if file:
-            check_regular_file(file, PEM_FILE_BYTES_MAX)
-            read_undecoded(file, PEM_FILE_BYTES_MAX)  # OpenSSL's error wouldn't name the encoding.
+            _check_pem_file(file)
     try:
         if ca_file:
             context.load_verify_locations(ca_file)
@@ -200,6 +201,23 @@ def _load_files(
     context.sslsocket_class = _LoggingSslSocket
     if cert_file:
         _load_client_certificate(context, cert_file, key_file, pass_phrase)
+
+
+def _check_pem_file(file: str) -> None:
+    check_regular_file(file, PEM_FILE_BYTES_MAX)
+    read_undecoded(file, PEM_FILE_BYTES_MAX)  # OpenSSL's error wouldn't name the encoding.
+
+
+def _check_default_ca_file(file: str) -> None:
+    """Check the file in `$SSL_CERT_FILE`. An error names the variable, which no command line shows."""
+    try:
+        _check_pem_file(file)
+    except OSError as error:
+        step = "Set SSL_CERT_FILE to a readable PEM file"
+        if os.path.isdir(file):
+            step += ", or use SSL_CERT_DIR for a directory"
+        error.strerror = f"{error.strerror}. {step}"
+        raise
 
 
 def _load_client_certificate(

@@ -8,7 +8,9 @@ from typing import get_args
 
 import pytest
 
+from cluster.client.errors import RequestError
 from cluster.client.failure_table import FAILURE_TABLE, describe_failure, direct_step, member_step
+from cluster.client.protocol import HttpReply
 from cluster.client.results import KeyList, ListGap
 from cluster.facts.observer import CertificatesObserved
 from cluster.observe.fold.fold import fold
@@ -214,3 +216,10 @@ def test_event_log_names_the_failure_of_each_node() -> None:
     line = describe_observed_change(ObservedState(), CertificatesObserved(failures))
     for each in failures:
         assert f"{each.node}: {FAILURE_TABLE[each.failure].label}" in line.text
+
+
+@pytest.mark.wording
+def test_wrong_token_is_not_called_missing() -> None:
+    error = RequestError("-", "auth", "no token", "the token is unknown", HttpReply(401, {}, b""))
+    message = str(http_requests.to_command_error("h:1", error))
+    assert message.startswith("request to h:1 failed: the token is unknown. ")

@@ -128,3 +128,12 @@ def test_renewed_client_certificate_is_used_once_its_key_matches(tmp_path: Path)
         file.unlink()
         file.symlink_to(tmp_path / "a" / "node.pem")
     assert handshake(client, server, "other")
+
+
+@pytest.mark.wording
+def test_error_for_a_directory_names_the_variable(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path))
+    with pytest.raises(OSError, match=r"SSL_CERT_FILE.*SSL_CERT_DIR"):
+        client_context()
