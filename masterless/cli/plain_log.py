@@ -20,7 +20,7 @@ from tui.explain.lasting import lasting_advice
 from tui.scene import Scene
 
 NUMBERS_PERIOD_US = 5_000_000
-_ROUTINE: Final = ("rooms.opened", "upkeep.equal", "upkeep.dropped")
+ROUTINE_KINDS: Final = ("rooms.opened", "upkeep.equal", "upkeep.dropped")
 """The kinds of the events that only `--log` shows."""
 _ROUTINE_AT_START: Final = (
     "met",
@@ -57,7 +57,7 @@ class PlainLog:
         self.print_verdict(view, now)
 
     def _print_event(self, event: EventLine) -> None:
-        self._say(f"{format_time(event.at)}  {log_source_label(event.node)}  {event.text}")
+        self._say(event_line(event.at, event.node, event.text))
 
     def print_verdict(self, view: ClusterView, now: int) -> None:
         """Print the verdict if it has changed."""
@@ -73,7 +73,7 @@ class PlainLog:
 
 
 class PlainStream(PlainLog):
-    """The output of `--plain`, which passes routine lines to `log_line` instead of printing them.
+    """The output of `demo --plain`, which passes routine lines to `log_line` instead of printing them.
 
     The nodes of a demo that `is_starting` don't serve every key yet, which is no reason for an alarm.
     """
@@ -91,7 +91,7 @@ class PlainStream(PlainLog):
 
     def _print_event(self, event: EventLine) -> None:
         is_at_start = event.at < self._start_ends_at
-        if event.kind in _ROUTINE or (is_at_start and event.kind in _ROUTINE_AT_START):
+        if event.kind in ROUTINE_KINDS or (is_at_start and event.kind in _ROUTINE_AT_START):
             self._omitted._print_event(event)
         else:
             super()._print_event(event)
@@ -132,6 +132,11 @@ def _end_of_start(view: ClusterView, now: int) -> float:
     if view.load is None:
         return math.inf
     return now if cluster_state(view, now) == "HEALTHY" else now + _START_REPORTS_US
+
+
+def event_line(at: int, node: NodeId, text: str) -> str:
+    """Format a line that a node or the observer has reported."""
+    return f"{format_time(at)}  {log_source_label(node)}  {text}"
 
 
 def note_line(at: int, text: str) -> str:

@@ -74,7 +74,7 @@ from cluster.observe.wording.event_log import (
     transport_fault_text,
     transport_heal_text,
 )
-from cluster.observe.wording.finding_text import describe_finding, uncapitalize
+from cluster.observe.wording.finding_text import describe_finding
 from cluster.values.key_names import key_label
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.request_errors import error_class, operation_error
@@ -545,6 +545,4 @@ def describe_service_change(payload: ServiceObserved, _: Fact, before: ViewDraft
     # A problem also disappears from the report if no node is left to report it.
     if not resolved or not _has_connected_nodes(before):
         return None
-    ended = resolved[0]
-    impact = uncapitalize(ended.impact, ended.nodes) if ended.clients_served else ended.impact
-    return Phrase(f"Resolved: {impact}", "good")
+    return Phrase(f'Resolved: "{resolved[0].impact}" is no longer true', "good")

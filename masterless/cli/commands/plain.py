@@ -33,7 +33,8 @@ from cluster.runtime.tasks import cancel_and_wait
 from cluster.util.errors import ExitStatus
 from cluster.values.fault_actions import FaultRequest, resolve_toggle
 from cluster.values.members import Address
-from masterless.cli.plain_log import PERIOD_S, AdviceLog, LogFile, PlainStream, note_line
+from masterless.cli.change_log import ChangeLog
+from masterless.cli.plain_log import PERIOD_S, LogFile, PlainLog, PlainStream, note_line
 from masterless.cli.text.present import earlier_incident_lines, opening_lines
 from tui.dashboard.demo.fault_script import TIMEOUT_S, DemoScript, ScriptTarget
 from tui.keymap import PROGRAM
@@ -146,7 +147,7 @@ async def _inspect(
     on_opened: Callable[[], None],
 ) -> None:
     """Print the verdict, the members and the earlier incidents, and then events until cancelled."""
-    feed, stream = _ViewFeed(source), PlainStream(print_line, log.write if log else _ignore)
+    feed, changes = _ViewFeed(source), ChangeLog(print_line, now_us)
     source.start()
     try:
         streamed: list[Fact] = []
@@ -157,18 +158,22 @@ async def _inspect(
                     streamed += feed.update()
         is_forwarded = isinstance(source, LiveSource) and source.is_forwarded
         feed.view = with_access(with_launcher(feed.view), is_forwarded=is_forwarded)
-        stream.print_verdict(feed.view, feed.now)
+        changes.print_verdict(feed.view, feed.now)
         _print_opening(print_line, feed, glyphs)
-        advice = AdviceLog(partial(_print_note, print_line))
-        advice.print_changes(feed.view, feed.now)
+        changes.print_advice(feed.view, feed.now)
         if isinstance(source, LiveSource) and feed.view.nodes:
             history = await source.fetch_history()
             view = await first_view(history, streamed + feed.update())
             for line in earlier_incident_lines(view, feed.now):
                 _print_note(print_line, line)
         on_opened()
-        feed.listeners += [stream.print_new_events, advice.print_changes]
-        await feed.run()
+        feed.listeners.append(changes.update)
+        if log is not None:
+            feed.listeners.append(PlainLog(log.write).print_new_events)
+        try:
+            await feed.run()
+        finally:
+            changes.flush()
     finally:
         await source.close()
 

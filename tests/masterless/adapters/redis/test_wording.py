@@ -133,7 +133,7 @@ async def test_recovery_screen_waits_for_the_right_event() -> None:
 @pytest.mark.slow
 async def test_event_for_the_end_of_a_finding() -> None:
     seen = await outages.replica_rejected_by_master.last("idle")
-    assert "Resolved: slots 5461-10922 have one copy left" in [
+    assert 'Resolved: "Slots 5461-10922 have one copy left" is no longer true' in [
         event.text for event in seen.view.events
     ]
 
