@@ -26,6 +26,7 @@ from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.nodes.agreement import is_live, member_agreement
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK
 from cluster.observe.state.nodes.pods import reason_to_wait_for_pods, terminating_nodes
+from cluster.observe.state.nodes.service import drain_of
 from cluster.observe.state.observed import skipped_text
 from cluster.observe.state.requirements import (
     UnmetRequirement,
@@ -203,7 +204,7 @@ def reason_to_delay_restart(view: ClusterView, now: int) -> str:
     ]
     ring = most_common_ring(view.nodes, now)
     ring_members = () if ring is None else ring.members
-    if outside := [n.name for n in members if n.drain is None and n.name not in ring_members]:
+    if outside := [n.name for n in members if drain_of(n) is None and n.name not in ring_members]:
         return f"{with_verb(outside, 'has', 'have')} not joined the ring yet."
     # The backlog of a slow node lasts for as long as clients write.
     slow = {name for each in check_slow_nodes(assess(view, now)) for name in each.nodes}

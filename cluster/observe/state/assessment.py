@@ -51,6 +51,7 @@ from cluster.observe.state.masters import acting_masters, architecture_of
 from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK, Diagnosis, diagnose_nodes
 from cluster.observe.state.nodes.keepers import absent_keepers
+from cluster.observe.state.nodes.service import accepts_requests
 from cluster.observe.state.reachability import can_requests_time_out, nodes_without_master
 from cluster.observe.state.system import engine_info, is_inspected
 from cluster.observe.view.memo import IdentityCache
@@ -396,7 +397,7 @@ def _assess_side(
     storing = frozenset(name for name in nodes if diagnoses[name] not in FAILED_DISK)
     if ring is not None and architecture_of(view) == "masterless" and engine_info(view) is None:
         storing = storing.intersection(ring.members)  # A drained node has left the ring.
-        storing = storing.difference(name for name in nodes if view.nodes[name].rejoin_wait)
+        storing = storing.intersection(name for name in nodes if accepts_requests(view.nodes[name]))
     service = _service(view, storing, master)
     unread = frozenset(name for name in nodes if diagnoses[name] == "unread")
 

@@ -8,6 +8,7 @@ from cluster.analysis.masters import MasterSpan, find_current_master_span
 from cluster.config import ArchitectureName, TimeUs
 from cluster.observe.state.nodes.agreement import is_live, member_agreement
 from cluster.observe.state.nodes.diagnoses import diagnose_nodes
+from cluster.observe.state.nodes.service import has_wrong_options
 from cluster.observe.view.episodes.model import MasterRole
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.values.members import NOBODY, MemberState, NodeId
@@ -21,7 +22,7 @@ it resumes.
 
 def architecture_of(view: ClusterView) -> ArchitectureName:
     """Return the architecture that most nodes in service report. In a tie, one with a master wins."""
-    serving = [node for node in view.nodes.values() if not node.has_wrong_options]
+    serving = [node for node in view.nodes.values() if not has_wrong_options(node)]
     nodes = serving or view.nodes.values()
     others = [node.architecture for node in nodes if node.architecture != "masterless"]
     if not others:
@@ -34,7 +35,7 @@ def architecture_of(view: ClusterView) -> ArchitectureName:
 
 def claims_to_lead(node: NodeView) -> bool:
     """Return whether a node reports that it is master, and its options allow it to serve."""
-    return node.rule.leads and not node.has_wrong_options
+    return node.rule.leads and not has_wrong_options(node)
 
 
 def master_status_of(view: ClusterView, node: NodeView, now: int) -> Mastership:

@@ -19,6 +19,7 @@ from cluster.observe.state.data.losses import loss_reports
 from cluster.observe.state.nodes.agreement import MemberViews
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK
 from cluster.observe.state.nodes.pods import with_terminations
+from cluster.observe.state.nodes.service import drain_of
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.format import counted, joined
 from cluster.observe.view.memo import IdentityCache
@@ -310,7 +311,7 @@ def _drain_and_transfer_requirements(live_nodes: list[NodeView]) -> Iterator[Req
         subject = f"the return of {counted(len(report.partitions), 'partition')}"
         yield Requirement("operation", subject, sources, len(sources))
     for node in live_nodes:
-        if node.drain is not None and not node.drain.done:
+        if (drain := drain_of(node)) and not drain.done:
             yield Requirement("operation", f"the drain of {node.name}", (node.name,))
         if node.voting is not None and node.voting.corrupt_records:
             yield Requirement("operation", f"the repair of records on {node.name}", (node.name,))

@@ -18,6 +18,7 @@ from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.nodes.agreement import is_live, member_agreement
 from cluster.observe.state.nodes.keepers import former_members
 from cluster.observe.state.nodes.node_states import node_states
+from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.view.format import counted, joined, with_verb
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.wording.commands import any_address, own_command
@@ -183,7 +184,7 @@ def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...])
     if architecture == "masterless":  # Under a master, every node has every partition.
         on_ring = tuple(name for name in names if name in ring.members)
     # The nodes that wait to rejoin can outlast the whole ring.
-    joining = [n.name for n in running if n.rejoin_wait and n.name not in ring.members]
+    joining = [n.name for n in running if is_waiting_to_join(n) and n.name not in ring.members]
     moves = plan_rebalance(view, now, tuple(joining), on_ring) if on_ring else None
     quorum = max(node.write_quorum for node in view.nodes.values())
     enough = ring.replicas - quorum + 1

@@ -26,6 +26,7 @@ from cluster.observe.state.nodes.diagnoses import ABSENT
 from cluster.observe.state.nodes.liveness import has_exited, liveness
 from cluster.observe.state.nodes.node_states import NodeState, node_state, node_states
 from cluster.observe.state.nodes.removal import will_be_removed
+from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.state.system import (
     LINKS_MISSING,
     is_inspected,
@@ -405,7 +406,7 @@ def _forget_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep
     )
     quorum = max(assessment.write_quorum, assessment.read_quorum)
     remaining = set(assessment.ring.members if assessment.ring else ()).difference(lost)
-    remaining.update(node.name for node in assessment.live_nodes if node.rejoin_wait)
+    remaining.update(node.name for node in assessment.live_nodes if is_waiting_to_join(node))
     if assessment.architecture == "masterless" and 0 < len(remaining) < quorum:
         text += f" Requests that need a quorum of {quorum} then fail until you add a node."
     if _needs_forget_to_rebuild(assessment, lost):

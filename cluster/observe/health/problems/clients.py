@@ -29,6 +29,7 @@ from cluster.observe.state.data.ring_options import nodes_by_ring_options
 from cluster.observe.state.nodes.diagnoses import ABSENT, FAILED_DISK, has_failing_api
 from cluster.observe.state.nodes.liveness import is_kept_waiting
 from cluster.observe.state.nodes.request_failures import member_failures
+from cluster.observe.state.nodes.service import has_wrong_options
 from cluster.observe.state.system import is_inspected
 from cluster.observe.view.format import counted, joined, singular_or_plural
 from cluster.observe.view.memo import IdentityCache
@@ -117,7 +118,7 @@ def client_effect(assessment: Assessment) -> ClientEffect:
 
 
 def _decide_effect(assessment: Assessment) -> ClientEffect:
-    has_wrong_node = any(node.has_wrong_options for node in assessment.live_nodes)
+    has_wrong_node = any(has_wrong_options(node) for node in assessment.live_nodes)
     if has_wrong_node or len(nodes_by_ring_options(assessment)) > 1:
         return UNKNOWN_EFFECT  # The assessment assumes that all nodes follow the same rules.
     view, total = assessment.view, len(assessment.replicas)

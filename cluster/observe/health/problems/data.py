@@ -21,6 +21,7 @@ from cluster.observe.state.data.losses import (
     permanent_losses,
     write_audit_ran_before_recovery,
 )
+from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.state.observed import ring_availability, ring_title
 from cluster.observe.state.system import traits_of
 from cluster.observe.view.format import (
@@ -243,7 +244,7 @@ def check_keepers(assessment: Assessment) -> Iterator[Finding]:
     if not names:
         return
     impact, wait = "Earlier writes may be missing", ""
-    if waiting := [node.name for node in assessment.live_nodes if node.rejoin_wait]:
+    if waiting := [node.name for node in assessment.live_nodes if is_waiting_to_join(node)]:
         wait = f", so {with_verb(waiting, 'waits', 'wait')} to join"
     yield Finding(
         "too-few-owners",

@@ -13,6 +13,7 @@ from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding, sorted_nodes
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.removal import will_be_removed
+from cluster.observe.state.nodes.service import drain_of
 from cluster.observe.view.format import (
     joined,
     singular_or_plural,
@@ -32,7 +33,7 @@ def check_drains(assessment: Assessment) -> Iterator[Finding]:
     """Report each node that is transferring its partitions to other nodes, or that has done so."""
     membership = assessment.membership
     for name in membership.observers:
-        drain = assessment.view.nodes[name].drain
+        drain = drain_of(assessment.view.nodes[name])
         if drain is None or membership.majority_state(name) is not MemberState.ALIVE:
             continue
         if drain.done and not drain.leaving:
@@ -55,9 +56,9 @@ def check_blocked_changes(assessment: Assessment) -> Iterator[Finding]:
     if not absent or assessment.is_external:
         return
     for node in assessment.live_nodes:
-        if node.drain is not None and not node.drain.done:
+        if (drain := drain_of(node)) and not drain.done:
             awaited = _owners_that_block_drain(node, absent, assessment.write_quorum)
-            change = "leave" if node.drain.leaving else "drain"
+            change = "leave" if drain.leaving else "drain"
             subcode, subject = "drain", f"The {change} of {node.name} waits"
         else:
             awaited = _owners_that_block_transfers(node, absent)

@@ -19,6 +19,7 @@ from cluster.observe.state.data.coverage import (
 from cluster.observe.state.data.placement import partitions_by_node
 from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK
+from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.state.system import is_inspected, nodes_not_replicating
 from cluster.observe.view.format import capitalized, counted, format_ring_share, joined, with_verb
 from cluster.observe.view.model import NodeView
@@ -68,7 +69,12 @@ def check_empty_cluster(assessment: Assessment) -> Iterator[Finding]:
         # A leave under a master can keep the data in the node's directory.
         if assessment.architecture == "masterless" and has_left(node, assessment.membership):
             continue
-        if not is_live(node, assessment.now) or node.keys or node.hint_count or node.rejoin_wait:
+        if (
+            not is_live(node, assessment.now)
+            or node.keys
+            or node.hint_count
+            or is_waiting_to_join(node)
+        ):
             return
     yield info_finding("cluster-empty", "The cluster is empty: it stores no keys")
 

@@ -10,6 +10,7 @@ from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, sort
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.ring_options import nodes_by_ring_options, prevailing_options
+from cluster.observe.state.nodes.service import has_wrong_options
 from cluster.observe.view.format import joined, with_verb
 from cluster.observe.view.model import NodeView
 from cluster.values.observer.findings import Finding
@@ -57,7 +58,7 @@ def _advice(wrong: list[NodeView], peer: NodeView | None, needed: str) -> tuple[
     short_step = f"restart {joined(names, SHORT_NAMES_MAX)} with {flags}"
     if peer is None:
         step += '. If the change is deliberate, follow "Change the architecture or the fixed master" in the manual instead'
-    elif has_master and all(node.has_wrong_options for node in wrong):
+    elif has_master and all(has_wrong_options(node) for node in wrong):
         step = f"if {joined(names)} acknowledged writes with these options, copy those keys (?here=full returns them as JSON with base64 values). Then {step}"
     elif has_master:
         short_step = f"copy the keys that were written through {joined(names)}"

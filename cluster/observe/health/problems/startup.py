@@ -22,6 +22,7 @@ from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.agreement import is_live, is_node_monitored
 from cluster.observe.state.nodes.connection import is_disconnected
 from cluster.observe.state.nodes.liveness import COMING_US, has_exited, is_kept_waiting
+from cluster.observe.state.nodes.service import WaitingToJoin, service_of
 from cluster.observe.state.observed import is_adapter_detached
 from cluster.observe.state.system import LINKS_MISSING, is_inspected, nodes_reported_by_adapter
 from cluster.observe.view.format import counted, duration, joined, singular_or_plural, with_verb
@@ -99,8 +100,10 @@ def check_waiting_nodes(assessment: Assessment) -> Iterator[Finding]:
         return  # `check_keepers` names the absent members.
     by_reason: dict[str, list[NodeId]] = {}
     for node in assessment.live_nodes:
-        if is_kept_waiting(assessment.view, node, assessment.now):
-            by_reason.setdefault(node.rejoin_wait, []).append(node.name)
+        service = service_of(node)
+        is_overdue = is_kept_waiting(assessment.view, node, assessment.now)
+        if isinstance(service, WaitingToJoin) and is_overdue:
+            by_reason.setdefault(service.reason, []).append(node.name)
     for reason, names in by_reason.items():
         impact = f"{with_verb(names, 'is', 'are')} waiting to join"
         cause = reason if len(names) == 1 else f"each reports that {reason}"

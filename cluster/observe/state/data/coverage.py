@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from cluster.observe.state.data.losses import has_restarted_empty, reported_empty
 from cluster.observe.state.nodes.agreement import MemberViews, NodeGroups, is_live
+from cluster.observe.state.nodes.service import accepts_requests, has_wrong_options
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView
@@ -34,7 +35,7 @@ def most_common_ring(nodes: Mapping[NodeId, NodeView], now: int) -> RingTable | 
     live = [
         n.ring
         for n in nodes.values()
-        if n.ring is not None and not n.has_wrong_options and is_live(n, now)
+        if n.ring is not None and not has_wrong_options(n) and is_live(n, now)
     ]
     rings = live or [n.ring for n in nodes.values() if n.ring is not None]
     if not rings:
@@ -89,7 +90,7 @@ def partition_holders(
     """
     started_empty |= reported_empty(nodes[name] for name in group if nodes[name].connected)
     group = tuple(name for name in group if not has_restarted_empty(nodes[name], nodes))
-    group = tuple(name for name in group if not nodes[name].rejoin_wait)
+    group = tuple(name for name in group if accepts_requests(nodes[name]))
     lacking = tuple(nodes[name].filling_partitions for name in group)
 
     def find_holders() -> Holders:

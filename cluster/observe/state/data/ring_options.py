@@ -5,6 +5,7 @@ from __future__ import annotations
 from statistics import mode
 
 from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.nodes.service import has_wrong_options
 from cluster.observe.view.model import NodeView
 from cluster.values.members import NodeId
 from cluster.values.ring_options import ring_options
@@ -27,7 +28,7 @@ def prevailing_options(assessment: Assessment) -> str:
     """
     nodes = sorted(assessment.live_nodes, key=lambda each: each.started_at)
     reporting = [node for node in nodes if node.cluster_options and _options_of(node)]
-    serving = [node for node in reporting if not node.has_wrong_options]
+    serving = [node for node in reporting if not has_wrong_options(node)]
     return mode(node.cluster_options for node in serving or reporting) if reporting else ""
 
 

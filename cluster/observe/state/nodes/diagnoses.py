@@ -12,6 +12,7 @@ from cluster.config import MS, SECOND
 from cluster.observe.state.data.coverage import has_left, refuses_writes
 from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
 from cluster.observe.state.nodes.liveness import liveness
+from cluster.observe.state.nodes.service import Drained, service_of
 from cluster.observe.state.system import engine_info, is_inspected
 from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView
@@ -86,7 +87,7 @@ def _diagnose_report(view: ClusterView, node: NodeView, now: int) -> Diagnosis:
         return "disk-error"
     if is_disk_hung(node.recent):
         return "disk-hung"
-    if node.drain is not None:
+    if isinstance(service_of(node), Drained):
         return "drained"
     for kind in SLOW:
         if compare_delay(view, now, node, kind) is not None:

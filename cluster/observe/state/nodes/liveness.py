@@ -12,6 +12,7 @@ from typing import Final, Literal
 
 from cluster.analysis.incidents.model import Incident
 from cluster.observe.state.nodes.agreement import is_live, member_agreement
+from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.state.system import has_left, is_inspected
 from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView, is_stopped_for_launcher
@@ -84,7 +85,7 @@ def is_kept_waiting(view: ClusterView, node: NodeView, now: int) -> bool:
     nodes too, the first seconds of the wait are part of the start.
     """
     is_starting = not is_inspected(view) and now - node.started_at < COMING_US
-    return bool(node.rejoin_wait) and not is_starting
+    return is_waiting_to_join(node) and not is_starting
 
 
 def are_stopped(view: ClusterView, names: Iterable[NodeId], now: int) -> bool:

@@ -22,6 +22,7 @@ from cluster.observe.state.nodes.agreement import (
 )
 from cluster.observe.state.nodes.diagnoses import ABSENT, Diagnosis, diagnose_nodes, has_failing_api
 from cluster.observe.state.nodes.liveness import announced_stops, is_kept_waiting
+from cluster.observe.state.nodes.service import has_wrong_options
 from cluster.observe.state.nodes.stability import unstable_nodes
 from cluster.observe.state.observed import out_of_service_nodes
 from cluster.observe.state.requirements import outdated_replicas
@@ -222,7 +223,7 @@ def _decide_states(view: ClusterView, now: int) -> dict[NodeId, NodeState]:
                 state,
                 replica=outdated.get(name),
                 out_of_service=name in idle
-                or node.has_wrong_options
+                or has_wrong_options(node)
                 or is_kept_waiting(view, node, now),
                 lacks_peers=name in stranded,
                 refusal=refusals.get(name, ""),
