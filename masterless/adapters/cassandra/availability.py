@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from cluster.analysis.percentages import format_percent
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.errors import PollErrorKind
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import group_pairs, separate_failures, sort_nodes
@@ -419,3 +420,59 @@ def _short_recovery_advice(state: ClusterState, names: Sequence[NodeId]) -> str:
     if newcomers := state.peers_not_in_ring():
         return f"check whether {newcomers[0]} is a replacement"
     return f"bring {joined([*names], 3)} back"
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "queries-refused",
+        ("no-quorum", "no-local-quorum"),
+        "affected",
+        "Some token ranges have too few live replicas for QUORUM, or for LOCAL_QUORUM.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("too-few-nodes",),
+        "affected",
+        "A replication factor exceeds the number of nodes.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("node-error",),
+        "affected",
+        "A node returns an error for a login or a query of its system tables.",
+    ),
+    Diagnosis(
+        "replicas-reduced",
+        ("too-few-nodes",),
+        "none",
+        "A replication factor exceeds the number of nodes.",
+    ),
+    Diagnosis(
+        "copies-missing", ("dead-owner",), "at-risk", "A node is down and still owns tokens."
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("gossip-disabled", "ring-not-joined"),
+        "at-risk",
+        "A node accepts clients, but its peers don't use its replicas.",
+    ),
+    Diagnosis(
+        "links-missing",
+        ("link-broken",),
+        "affected",
+        "Two nodes consider each other up, but their messages wait in a send queue.",
+    ),
+    Diagnosis(
+        "links-missing",
+        ("up-down-differ",),
+        "affected",
+        "Some nodes consider a running node down.",
+    ),
+    Diagnosis(
+        "member-away",
+        ("client-port-closed",),
+        "affected",
+        "A node refuses clients, but its peers don't consider it down.",
+        trait="client-only",
+    ),
+)

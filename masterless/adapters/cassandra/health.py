@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from cluster.analysis.percentages import format_percent
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import group_pairs, sort_nodes
 from cluster.observe.view.format import counted, duration, joined, with_verb
@@ -227,3 +228,51 @@ def _rebalance_advice(nodes: Sequence[TokenOwner], dc: str, replication_factor: 
     if dc != ANY_DC and replication_factor > 1 and racks[smallest] < max(racks.values()):
         return f"add nodes to rack {smallest}, until all racks have the same number of nodes"
     return f"add nodes with allocate_tokens_for_local_replication_factor: {replication_factor}"
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "no-failure-margin",
+        ("login-replicas",),
+        "none",
+        "`system_auth` has so few replicas that logins fail if one node stops.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("hints-pile-up",),
+        "at-risk",
+        "A node has old or many hint files for one target.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("hint-window-passed",),
+        "at-risk",
+        "A node has been down for longer than `max_hint_window`.",
+    ),
+    Diagnosis("copies-missing", ("handoff-disabled",), "at-risk", "A node stores no hints."),
+    Diagnosis("hints-waiting", ("handoff-disabled",), "none", "A node stores no hints."),
+    Diagnosis(
+        "unconnected",
+        ("separate-cluster",),
+        "affected",
+        "A specified node belongs to another cluster.",
+    ),
+    Diagnosis(
+        "owners-disagree",
+        ("token-maps-differ",),
+        "affected",
+        "The nodes have different tokens for a member.",
+    ),
+    Diagnosis(
+        "views-differ",
+        ("schema-differs",),
+        "affected",
+        "Live nodes have different schema versions.",
+    ),
+    Diagnosis(
+        "uneven-ownership",
+        ("tokens",),
+        "none",
+        "One node owns much more of a keyspace than another node in its data centre.",
+    ),
+)

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from cluster.config import TimeUs
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.view.format import counted, joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
@@ -107,3 +108,25 @@ def check_dropped_messages(state: ClusterState) -> Iterator[Finding]:
         short_step=f"run nodetool tpstats on {joined(names, 1)}",
         subcode=subcode,
     )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "answers-slow",
+        ("messages-dropped",),
+        "affected",
+        "A node drops expired messages from its peers.",
+    ),
+    Diagnosis(
+        "unstable",
+        ("drops-recur",),
+        "none",
+        "A node has dropped expired messages in at least three episodes, and might continue.",
+    ),
+    Diagnosis(
+        "unstable",
+        ("drops-earlier",),
+        "none",
+        "A node that started within the last hour had dropped at least 100 messages before the first poll.",
+    ),
+)

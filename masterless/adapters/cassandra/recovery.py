@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import sort_nodes
 from cluster.values.members import NodeId
@@ -112,3 +113,14 @@ class RepairTracker:
             yield RecoveryStage(
                 name, "Repair", "done" if is_done else "manual", detail, after_return=True
             )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "recovery-progress",
+        ("repair-due",),
+        "none",
+        "A node needs a repair, because hints didn't cover its absence, or because it has become "
+        "a replica of a keyspace.",
+    ),
+)

@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.grouping import group_pairs
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
@@ -98,3 +99,19 @@ def _notice(impact: str, difference: SettingDifference, step: str) -> Finding:
         short_step=f"set the same {difference.name} on all nodes",
         subcode="settings-differ",
     )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "owners-disagree",
+        ("snitches-differ",),
+        "affected",
+        "Only some nodes use `SimpleSnitch`, so the nodes choose different replicas.",
+    ),
+    Diagnosis(
+        "setup-incomplete",
+        ("settings-differ",),
+        "none",
+        "The authenticator, the authorizer, or the snitch within a data centre differs between nodes.",
+    ),
+)

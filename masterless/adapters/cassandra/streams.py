@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import without_second_cause
 from cluster.observe.polling.grouping import sort_nodes
 from cluster.observe.view.format import duration, format_bytes, joined, with_verb
@@ -159,3 +160,22 @@ def _check_failed_streams(state: ClusterState) -> Iterator[Finding]:
                 "not-started", f"The join of {name} failed", cause, (name,), alarm=False,
                 next_step=_rejoin_advice(name), subcode="join-failed",
             )  # fmt: skip
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "out-of-reach", ("joining",), "none", "A node is joining, and accepts no clients yet."
+    ),
+    Diagnosis(
+        "slots-moving", ("joining",), "none", "A node is joining, and accepts no clients yet."
+    ),
+    Diagnosis("move-stuck", ("join-stuck",), "affected", "The join of a node has stalled."),
+    Diagnosis("move-stuck", ("stream-stuck",), "affected", "A stream makes no progress."),
+    Diagnosis(
+        "move-stuck",
+        ("decommission-stuck",),
+        "affected",
+        "A node is still leaving, and its last stream failed.",
+    ),
+    Diagnosis("not-started", ("join-failed",), "none", "The join of a node has failed."),
+)

@@ -31,7 +31,6 @@ from cluster.observe.view.format import joined
 from cluster.runtime import clock
 from cluster.values.members import Address, MemberState, NodeId, natural_sort_key
 from cluster.values.observer.evidence import Evidence
-from cluster.values.observer.findings import OUT_OF_REACH, Finding
 from cluster.values.observer.observed import SkippedCheck
 from cluster.values.snapshot import EngineInfo, SystemTraits
 from masterless.adapters.couchdb.advice import choose_repair_step, replace_repair_advice
@@ -48,6 +47,7 @@ from masterless.adapters.couchdb.copy_reader import ReplicaReader
 from masterless.adapters.couchdb.diagnoses import DIAGNOSES
 from masterless.adapters.couchdb.evidence import (
     RELEASES,
+    check_sampled_copies,
     collect_health_evidence,
     find_skipped_checks,
 )
@@ -171,11 +171,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         yield from map(
             CandidateFinding, RELEASES.check_untested(r.version for r in replies.values())
         )
-        if not self.copies.passes and (total := self.copies.total):
-            impact = f"Copies were compared for {self.copies.scheduled_range_count:,} of {total:,} shard ranges"
-            yield CandidateFinding(
-                Finding(OUT_OF_REACH, impact, alarm=False, subcode="copies-sampled")
-            )
+        yield from map(CandidateFinding, check_sampled_copies(self.copies))
 
     def _check_unresponsive_seeds(self, state: ClusterState) -> Iterator[CandidateFinding]:
         """Report listed addresses that don't respond, unless the members that are down explain them.

@@ -11,6 +11,7 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 from cluster.analysis.percentages import format_percent
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.grouping import group_pairs, separate_failures, sort_nodes
 from cluster.observe.view.format import counted, joined, with_verb
 from cluster.observe.view.rings.ring_ranges import degraded_ranges
@@ -227,3 +228,22 @@ def _describe_absence(nodes: tuple[NodeId, ...], absent: Mapping[NodeId, Absence
     if any(absent[name] == "disconnected" for name in nodes):
         clauses.append("the cluster is split")
     return ", and ".join(clauses) or "the shard map assigns that part to no node"
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "queries-refused", ("no-live-copy",), "affected", "Some shards have no available copy."
+    ),
+    Diagnosis(
+        "too-few-owners",
+        ("below-quorum",),
+        "at-risk",
+        "Some shards have fewer available copies than a quorum.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("copies-down",),
+        "at-risk",
+        "Some shards lack a copy, but have a quorum.",
+    ),
+)

@@ -7,12 +7,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.grouping import group_pairs, sort_nodes
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Caveat, Evidence, Replica, Requirement
+from cluster.values.observer.findings import OUT_OF_REACH, Finding
 from cluster.values.observer.observed import SkippedCheck
 from masterless.adapters.couchdb.cluster_state import ClusterState
-from masterless.adapters.couchdb.copies import ReplicaStates, Shard
+from masterless.adapters.couchdb.copies import ReplicaStates, ReplicaTracker, Shard
 from masterless.adapters.couchdb.phrases import describe_databases
 from masterless.adapters.couchdb.recovery import CatchUpProgress
 from masterless.adapters.couchdb.replies import MAINTENANCE, OUT_OF_SERVICE
@@ -126,3 +128,22 @@ def find_skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:
     if uneven := {name for names in state.maps.unevenly_split_dbs.values() for name in names}:
         reason = "a shard is split on only some nodes, so only document counts are compared"
         yield SkippedCheck(f"the copies of {describe_databases(uneven)}", reason)
+
+
+def check_sampled_copies(copies: ReplicaTracker) -> Iterator[Finding]:
+    """Report that the first comparison of all copies hasn't finished."""
+    if not copies.passes and copies.total:
+        ranges = f"{copies.scheduled_range_count:,} of {copies.total:,} shard ranges"
+        yield Finding(
+            OUT_OF_REACH,
+            f"Copies were compared for {ranges}",
+            alarm=False,
+            subcode="copies-sampled",
+        )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "out-of-reach", ("copies-sampled",), "none", "Only a sample of the copies was compared."
+    ),
+)

@@ -12,6 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.observe.polling.checks import SETTLE_US
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding, connected_components
 from cluster.observe.polling.grouping import sort_nodes
 from cluster.observe.view.format import counted, joined, with_verb
@@ -448,3 +449,142 @@ def _check_member_lists(state: ClusterState) -> Iterator[CandidateFinding]:
             short_step="connect all nodes", subcode="member-lists",
         )  # fmt: skip
         yield CandidateFinding(finding, SYNC_US)
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "writes-refused",
+        ("no-writable-copy",),
+        "affected",
+        "Every available copy of a shard has failed a write or can't be read.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("catching-up",),
+        "at-risk",
+        "A copy lacks updates, and is catching up.",
+        trait="recovering",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("copies-behind",),
+        "at-risk",
+        "A copy lacks updates, and isn't catching up.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("removed-owner",),
+        "at-risk",
+        "A node was removed from `_nodes`, but not from the shard maps.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("copy-unreadable",),
+        "affected",
+        "A node can't read its copy of a shard.",
+    ),
+    Diagnosis(
+        "space-short",
+        ("write-failed",),
+        "affected",
+        "A shard file ends in the middle of a write, as it does on a full disk.",
+    ),
+    Diagnosis(
+        "member-away",
+        ("maintenance-mode",),
+        "at-risk",
+        "A node is in maintenance mode, so its copies serve no requests.",
+    ),
+    Diagnosis(
+        "member-away",
+        ("not-in-service",),
+        "at-risk",
+        "A node's `/_up` endpoint reports that it isn't in service.",
+    ),
+    Diagnosis(
+        "member-away",
+        ("idle-member-down",),
+        "at-risk",
+        "A member without shards is down, so new databases can lack a copy.",
+    ),
+    Diagnosis("member-away", ("member-errors",), "affected", "A node responds with errors."),
+    Diagnosis(
+        "answers-slow",
+        ("logins-hang",),
+        "affected",
+        "Logins wait for the nodes that store `_users`.",
+    ),
+    Diagnosis(
+        "links-missing",
+        ("not-connected",),
+        "at-risk",
+        "Running nodes are not connected, so writes skip some copies.",
+        trait="split",
+    ),
+    Diagnosis(
+        "views-differ",
+        ("not-a-member",),
+        "at-risk",
+        "A specified node is not listed in `_nodes`.",
+    ),
+    Diagnosis(
+        "views-differ", ("member-lists",), "affected", "The nodes have different member lists."
+    ),
+    Diagnosis("owns-nothing", ("idle-member",), "none", "A member owns no shards."),
+    Diagnosis(
+        "owns-nothing",
+        ("no-databases",),
+        "none",
+        "The cluster has no databases.",
+        trait="empty",
+    ),
+    Diagnosis(
+        "owners-disagree",
+        ("maps-differ",),
+        "affected",
+        "The nodes have different shard maps for a database.",
+    ),
+    Diagnosis(
+        "owners-disagree",
+        ("map-invalid",),
+        "affected",
+        "`by_node` and `by_range` in a shard map don't match.",
+    ),
+    Diagnosis(
+        "data-lost",
+        ("map-conflict",),
+        "affected",
+        "A conflict in a shard map can hide documents.",
+    ),
+    Diagnosis(
+        "data-diverges",
+        ("created-twice",),
+        "affected",
+        "A database was created a second time, so some writes will be hidden.",
+    ),
+    Diagnosis(
+        "data-diverges",
+        ("same-name",),
+        "at-risk",
+        "A node outside the cluster has its own database with the name of one in the cluster.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        ("placement-invalid",),
+        "affected",
+        "No member matches a zone in `cluster/placement`.",
+    ),
+    Diagnosis("move-stuck", ("split-failed",), "at-risk", "A shard split has failed."),
+    Diagnosis(
+        "setup-incomplete",
+        ("system-database-missing",),
+        "none",
+        "A system database doesn't exist.",
+    ),
+    Diagnosis(
+        "setup-incomplete",
+        ("sessions-differ",),
+        "none",
+        "The nodes don't accept each other's sessions.",
+    ),
+)

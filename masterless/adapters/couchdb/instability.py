@@ -12,6 +12,7 @@ from itertools import combinations
 from typing import Final
 
 from cluster.config import TimeUs
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.grouping import sort_nodes
 from cluster.observe.view.format import counted, joined
 from cluster.values.members import NodeId
@@ -112,3 +113,25 @@ def _check_timeouts(replies: Mapping[NodeId, NodeReply]) -> Iterator[Finding]:
         short_step="search the logs for fabric_worker_timeout",
         subcode=subcode,
     )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "unstable",
+        ("links-reconnect",),
+        "none",
+        "A connection between two running nodes has closed in at least three episodes.",
+    ),
+    Diagnosis(
+        "unstable",
+        ("timeouts-recur",),
+        "none",
+        "A node's requests to copies have timed out in at least three episodes.",
+    ),
+    Diagnosis(
+        "unstable",
+        ("timeouts-earlier",),
+        "none",
+        "A node that started within the last hour had counted at least 10 timeouts before the first poll.",
+    ),
+)

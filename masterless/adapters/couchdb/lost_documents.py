@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from cluster.config import TimeUs
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.grouping import sort_nodes
 from cluster.observe.view.format import counted, joined
 from cluster.values.members import NodeId
@@ -124,3 +125,13 @@ class LostDocumentTracker:
                 f"Restore the documents that the copies on {name} lack. No other copy has them."
             )
             yield RecoveryStage(name, CATCH_UP, "manual", detail, after_return=True)
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "data-lost",
+        ("documents-lost",),
+        "affected",
+        "Every copy of a range lacks documents that a former copy had.",
+    ),
+)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
@@ -66,3 +67,13 @@ def check_settings(replies: Mapping[NodeId, NodeReply]) -> Iterator[CandidateFin
             subcode="settings-differ",
         )
         yield CandidateFinding(finding, object_id=hash(difference.name))
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "setup-incomplete",
+        ("settings-differ",),
+        "none",
+        "A setting that must be equal, such as `cluster/n` or `couchdb/uuid`, differs between nodes.",
+    ),
+)

@@ -33,7 +33,6 @@ from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.evidence import Evidence
-from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import EngineInfo, SystemTraits
 from masterless.adapters.erlang.boot import check_booting_nodes
 from masterless.adapters.erlang.client import CallOptions, ErlangNode
@@ -57,7 +56,7 @@ from masterless.adapters.erlang.dist.transport import (
     parse_node_ports,
 )
 from masterless.adapters.erlang.elixir.monitor import ApplicationMonitor
-from masterless.adapters.erlang.hash_rings import AddedToHashRingError
+from masterless.adapters.erlang.hash_rings import AddedToHashRingError, withdrawal_finding
 from masterless.adapters.erlang.health.checker import ErlangHealthChecker
 from masterless.adapters.erlang.health.links import RECOVERY_NOTES, healing_conditions_and_actions
 from masterless.adapters.erlang.health.skipped_checks import (
@@ -190,13 +189,7 @@ class ErlangAdapter:
     def _build_disconnected_poll(self, reason: AddedToHashRingError, interval_us: int) -> Poll:
         silent = dict.fromkeys(self._members.nodes, reason.short)
         failures: dict[NodeId, PollErrorKind] = dict.fromkeys(silent, reason.kind)
-        finding = Finding(
-            "nobody-reports",
-            "The cluster is not inspected",
-            reason.detail,
-            short_cause=reason.short,
-            subcode="joined-hash-ring",
-        )
+        finding = withdrawal_finding(reason)
         engine = replace(self.info, every_us=interval_us)
         return Poll(clock.now(), interval_us, {}, silent, engine, (finding,), failures=failures)
 

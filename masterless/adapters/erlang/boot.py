@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.view.format import with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import BOOTING, OUT_OF_REACH, Finding
@@ -136,3 +137,19 @@ def check_booting_nodes(
             short_cause="masterless waits for the boot",
             subcode=BOOTING,
         )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "out-of-reach",
+        ("booting",),
+        "none",
+        "A node has just started, and isn't inspected yet.",
+    ),
+    Diagnosis(
+        "nobody-reports",
+        ("booting",),
+        "affected",
+        "A node has just started, and isn't inspected yet.",
+    ),
+)

@@ -20,8 +20,10 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.view.format import joined
 from cluster.values.members import NodeId
+from cluster.values.observer.findings import Finding
 from masterless.adapters.erlang.commands import ShellSyntax
 from masterless.adapters.erlang.dist.handshake import ErlangError
 from masterless.adapters.erlang.dist.terms import Atom
@@ -139,3 +141,24 @@ def format_remove_node_call(table: str, member: str) -> str:
     """Format the IEx call that removes a member from the ring in an ETS table."""
     ring = ShellSyntax.ELIXIR.format_atom(table.removeprefix(RING_PREFIX))
     return f"HashRing.Managed.remove_node({ring}, {ShellSyntax.ELIXIR.format_atom(member)})"
+
+
+def withdrawal_finding(reason: AddedToHashRingError) -> Finding:
+    """Report that the inspector stays disconnected."""
+    return Finding(
+        "nobody-reports",
+        "The cluster is not inspected",
+        reason.detail,
+        short_cause=reason.short,
+        subcode="joined-hash-ring",
+    )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "nobody-reports",
+        ("joined-hash-ring",),
+        "affected",
+        "masterless stays disconnected, because a hash ring has added it as an owner.",
+    ),
+)

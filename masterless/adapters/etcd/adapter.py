@@ -37,11 +37,11 @@ from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.polling.passwords import Password
 from cluster.observe.polling.poll import DetailRow, Poll, PolledNode, PolledState
 from cluster.observe.polling.poller import LOOPBACK, Endpoint, Peer, Schedule
-from cluster.observe.view.format import duration, format_bytes, joined, with_verb
+from cluster.observe.view.format import duration, format_bytes
 from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import NOBODY, Address, MemberState, NodeId
-from cluster.values.observer.findings import OUT_OF_REACH, Finding
+from cluster.values.observer.findings import Finding
 from cluster.values.observer.observed import SkippedCheck
 from cluster.values.snapshot import EngineInfo, FollowedMaster, RingTable, SystemTraits
 from masterless.adapters.client_addresses import NameChecker
@@ -64,6 +64,7 @@ from masterless.adapters.etcd.diagnoses import DIAGNOSES
 from masterless.adapters.etcd.health.availability import CHECK_PEER_URLS
 from masterless.adapters.etcd.health.checker import EtcdHealthChecker
 from masterless.adapters.etcd.health.poll_result import PollResult, hang_causes
+from masterless.adapters.etcd.health.silence import total_outage_finding, unpolled_members_finding
 from masterless.adapters.etcd.peer_certificates import PeerCertificateReader
 from masterless.adapters.etcd.peer_urls import check_moved_members
 from masterless.adapters.etcd.probes import fetch_cluster_id
@@ -416,16 +417,7 @@ class EtcdAdapter(PollingAdapter[EtcdMember]):
         is_conclusive = len(stopped) + len(hung) == len(endpoints)
         if not (self._names and is_conclusive and all(e.reply for e in endpoints)):
             return ()
-        step = f"start {joined(stopped)}" if stopped else f"check the log of {joined(hung)}"
-        short = cause = ""
-        if hung:
-            short = f"{with_verb(hung, 'waits', 'wait')} for a quorum"
-            cause = f"{short}, or {'is' if len(hung) == 1 else 'are'} {hang_causes()}"
-        finding = Finding(
-            "queries-refused", "No reads or writes are served", cause, tuple(sorted((*stopped, *hung))),
-            next_step=step, short_cause=short, must_start=tuple(stopped), subcode="all-silent",
-        )  # fmt: skip
-        return (finding,)
+        return (total_outage_finding(stopped, hung),)
 
     def _non_member_error(self, member: EtcdMember) -> EtcdError:
         if self._is_in_other_cluster(member):
@@ -576,8 +568,7 @@ def _check_unreachable(result: PollResult, errors: EndpointErrors) -> Iterator[F
             continue
         yield unreachable_members_finding([result.names[id_]])
     if names := tuple(result.names_of(unread)):  # `_skipped_checks` gives the reason.
-        impact = f"{with_verb(names, 'is', 'are')} connected but cannot be polled"
-        yield Finding(OUT_OF_REACH, impact, "", names, alarm=False, subcode="not-polled")
+        yield unpolled_members_finding(names)
 
 
 def _short_hex_id(member_id: int) -> str:

@@ -11,6 +11,9 @@ from urllib.parse import urlsplit
 
 from cluster.values.observer.findings import Finding
 from masterless.adapters.client_addresses import (
+    LOCAL_ADDRESS,
+    SHARED_ADDRESS,
+    UNRESOLVED,
     Announcement,
     ClientAddress,
     check_local_addresses,
@@ -56,3 +59,10 @@ def _parse_urls(urls: Sequence[str]) -> Iterator[ClientAddress]:
             continue
         if parts.scheme in ("http", "https") and host and port:
             yield ClientAddress(host, port)
+
+
+DIAGNOSES: Final = (
+    LOCAL_ADDRESS,
+    SHARED_ADDRESS,
+    UNRESOLVED,
+)

@@ -33,7 +33,6 @@ from cluster.observe.polling.findings import CandidateFinding, unknown_address_f
 from cluster.observe.polling.passwords import Password
 from cluster.observe.polling.poll import ELECTION_S, Poll, PolledNode
 from cluster.observe.polling.poller import Peer, Schedule
-from cluster.observe.view.format import joined
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
 from cluster.values.observer.findings import Finding
@@ -53,6 +52,7 @@ from masterless.adapters.redis.health.extensions import EXTENSION_MISSING
 from masterless.adapters.redis.health.queries import UNNOTICED
 from masterless.adapters.redis.health.rejections import NO_ENDPOINT
 from masterless.adapters.redis.moved import explain_moved_nodes
+from masterless.adapters.redis.outsiders import check_standalone_nodes, other_server_finding
 from masterless.adapters.redis.reachability import (
     ReachabilityChecker,
     RedisEndpoint,
@@ -219,7 +219,7 @@ class RedisAdapter(PollingAdapter[RedisServer]):
         self._members = [server for e, server in working.items() if e not in outsiders]
         self._member_addresses.update(s.address for s in self._members if len(s.lines) > 1)
         standalone = [e for e in outsiders if e.listed and e.address not in self._member_addresses]
-        self._outsider_findings = _check_standalone_nodes([NodeId(e.address) for e in standalone])
+        self._outsider_findings = check_standalone_nodes([NodeId(e.address) for e in standalone])
         self._rows.update_members(self._members, lines.keys())
         if products := {product_name(server.info) for server in self._members if server.info}:
             self.info = replace(self.info, engine="Valkey" if products == {"valkey"} else "Redis")
@@ -320,10 +320,7 @@ class RedisAdapter(PollingAdapter[RedisServer]):
         server.
         """
         others = {
-            e.address: Finding(
-                "member-away", error.summary, next_step="remove it from the address",
-                subcode="not-a-cluster-node",
-            )
+            e.address: other_server_finding(error.summary)
             for e in self.poller.endpoints
             if e.address in addresses and (error := redis_error_of(e)) and error.subcode in NOT_A_CLUSTER
         }  # fmt: skip
@@ -383,19 +380,6 @@ class RedisAdapter(PollingAdapter[RedisServer]):
             # Scripts expect the reason code `no-answer` here, not `hangs`.
             return RedisError(error.detail, "other", error.subcode)
         return error
-
-
-def _check_standalone_nodes(addresses: list[NodeId]) -> tuple[Finding, ...]:
-    """Report standalone nodes that the user listed together with the members of a cluster."""
-    if not addresses:
-        return ()
-    verb, pronoun = ("is", "it") if len(addresses) == 1 else ("are", "them")
-    finding = Finding(
-        "member-away", f"{joined(addresses)} {verb} not in a cluster",
-        f"the other nodes do not know {pronoun}", subcode="not-in-cluster",
-        next_step=f"add {pronoun} to the cluster, or remove {pronoun} from the address",
-    )  # fmt: skip
-    return (finding,)
 
 
 def open_engine(scheme: str, location: str, _on_fact: object) -> RedisAdapter:

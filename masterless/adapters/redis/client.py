@@ -202,8 +202,8 @@ class RedisServer:
         self._view_at = self._info_at = -inf
         self._cluster_info: dict[str, str] = {}
         self._settings: dict[str, str] = {}
-        self._save_points: dict[str, str] = {}
-        self._permissions: dict[str, str] = {}
+        self._surveyed: dict[str, str] = {}
+        """The save points and the default user's permissions, as of the last survey."""
         self._last_link: dict[str, str] | None = None
         self._counters: dict[str, tuple[int, float]] = {}
         """The last value of each counter in `rates`, and the time at which it was read."""
@@ -256,9 +256,11 @@ class RedisServer:
         if (result := replies.get(_DRY_RUN)) is not None:
             # A denial that names the key means that the user may write other keys.
             may_write = result == "OK" or KEY_PREFIX in str(result)
-            self._permissions = {MAY_WRITE: "yes" if may_write else "no"} if result else {}
+            self._surveyed.pop(MAY_WRITE, None)
+            if result:
+                self._surveyed[MAY_WRITE] = "yes" if may_write else "no"
         if isinstance(setting := replies.get(_SAVE), list) and setting:
-            self._save_points = {SAVE_POINTS: str(setting[-1])}
+            self._surveyed[SAVE_POINTS] = str(setting[-1])
         if _CLUSTER_SETTINGS in replies:
             self.cluster_settings = parse_settings(replies[_CLUSTER_SETTINGS])
         await self._store_info(replies, now)
@@ -361,7 +363,7 @@ class RedisServer:
             info |= self._last_link
             if not self._plan.is_slow() or _CLUSTER_INFO in replies:
                 self._settings = await self._fetch_settings(info)
-            info |= self._settings | self._save_points | self._permissions | self._cluster_info
+            info |= self._settings | self._surveyed | self._cluster_info
             self.info, self._info_at = info, now_s
             self.info_read_at = clock.now()
         elif _CLUSTER_INFO in replies or _REPLICATION in replies:

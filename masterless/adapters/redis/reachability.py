@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from cluster.client.network.connections import connects_without_remapping, open_streams
 from cluster.observe.polling.addresses import format_address
 from cluster.observe.polling.checks import unreachable_members_finding
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.errors import PollError
 from cluster.observe.polling.poller import Endpoint
 from cluster.observe.view.format import joined, with_verb
@@ -276,3 +277,26 @@ async def _refuses_connections(address: Address) -> bool:
         return isinstance(error, ConnectionRefusedError)
     writer.close()
     return False
+
+
+DIAGNOSES: Final = (
+    Diagnosis("out-of-reach", ("login-rejected",), "none", "A node rejects the inspector's login."),
+    Diagnosis(
+        "queries-refused",
+        ("password-required",),
+        "affected",
+        "Only some nodes require a password.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("password-not-set",),
+        "affected",
+        "Some nodes have no password, although other nodes require one.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("password-differs",),
+        "affected",
+        "Some nodes reject the password that the other nodes accept.",
+    ),
+)

@@ -11,10 +11,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import joined
 from cluster.values.members import MemberState, NodeId
-from masterless.adapters.client_addresses import Announcement, ClientAddress, check_shared_addresses
+from masterless.adapters.client_addresses import (
+    SHARED_ADDRESS,
+    UNRESOLVED,
+    Announcement,
+    ClientAddress,
+    check_shared_addresses,
+)
 from masterless.adapters.redis.client import RedisServer
 from masterless.adapters.redis.replies import NodeEntry, ReplicationOffset
 from masterless.adapters.redis.slots import LASTS_US
@@ -72,3 +79,15 @@ def check_shared_endpoints(
             )
         has_all_read = {names.get(server.id) for server in servers}.issuperset(finding.nodes)
         yield CandidateFinding(finding, 0 if has_all_read else LASTS_US)
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "queries-refused",
+        ("shared-endpoint",),
+        "affected",
+        "Several masters announce the same address, so redirects reach the wrong one.",
+    ),
+    SHARED_ADDRESS,
+    UNRESOLVED,
+)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.equal_settings import find_differences
@@ -54,3 +55,13 @@ def check_settings(
             short_step=f"set the same {name} on all nodes",
             subcode="settings-differ",
         )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "setup-incomplete",
+        ("settings-differ",),
+        "none",
+        "The node timeout, the behaviour during an outage, or the modules differ between nodes.",
+    ),
+)

@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from cluster.client.network.routing import silence_causes
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.errors import UNRESPONSIVE, PollError
 from cluster.observe.polling.findings import connected_components
 from cluster.observe.polling.grouping import group_pairs
@@ -366,3 +367,77 @@ def _match_agents_to_members(
             alive = {n for n, opinion in unpolled.items() if opinion.state is MemberState.ALIVE}
             unmatched.append((agents, frozenset(up or alive.difference(names.values()))))
     return names, unmatched
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "member-away",
+        ("agent-stuck",),
+        "affected",
+        "An agent doesn't respond, although its peers consider it alive.",
+    ),
+    Diagnosis(
+        "member-away",
+        ("agent-unreachable",),
+        "affected",
+        "An agent's RPC address can't be reached.",
+    ),
+    Diagnosis(
+        "member-away",
+        ("agent-unknown",),
+        "affected",
+        "No known member matches an address that doesn't respond.",
+    ),
+    Diagnosis(
+        "member-away",
+        ("agent-ambiguous",),
+        "affected",
+        "Several members share the host of an address that doesn't respond.",
+    ),
+    Diagnosis("member-away", ("duplicate-name",), "affected", "Two agents have the same name."),
+    Diagnosis(
+        "member-away",
+        ("agent-renamed",),
+        "at-risk",
+        "An agent with a new name has the address of a failed member.",
+    ),
+    Diagnosis(
+        "out-of-reach",
+        ("key-rejected", "request-rejected"),
+        "none",
+        "An agent rejects the RPC key, or a request.",
+    ),
+    Diagnosis(
+        "links-missing", ("never-joined",), "affected", "An agent has never joined the cluster."
+    ),
+    Diagnosis(
+        "links-missing",
+        ("not-rejoined",),
+        "affected",
+        "An agent has restarted without joining the cluster again.",
+    ),
+    Diagnosis(
+        "links-missing",
+        ("encryption-missing",),
+        "affected",
+        "An agent has no encryption key, but the other agents have one.",
+    ),
+    Diagnosis(
+        "links-missing",
+        ("encryption-unexpected",),
+        "affected",
+        "An agent encrypts its gossip, but the other agents don't.",
+    ),
+    Diagnosis(
+        "links-missing",
+        ("wildcard-address",),
+        "affected",
+        "An agent advertises an address such as `0.0.0.0`, at which its peers can't reach it.",
+    ),
+    Diagnosis(
+        "links-missing",
+        ("shared-address",),
+        "affected",
+        "Several running agents advertise the same gossip address.",
+    ),
+)

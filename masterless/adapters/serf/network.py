@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Final, Literal, NamedTuple
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.poll import PolledNode
 from cluster.observe.view.format import joined
 from cluster.values.members import MemberState, NodeId
@@ -112,3 +113,13 @@ def find_blocked_udp(
         short_step=short_step,
         subcode="udp-blocked",
     )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "links-missing",
+        ("udp-blocked",),
+        "affected",
+        "UDP packets between some agents are lost, although TCP works.",
+    ),
+)

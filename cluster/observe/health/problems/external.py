@@ -1,7 +1,7 @@
 """The codes that the adapters of external systems share.
 
-An adapter has the check, the wording and the advice of each of its problems, and declares their
-subcodes in its `diagnoses` module. A finding follows the rule of its code.
+In an adapter, one module has the check, the wording, the advice and the `Diagnosis` of a problem.
+A finding follows the rule of its code.
 """
 
 from __future__ import annotations

@@ -27,6 +27,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.client.network.routing import silence_causes
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding, FindingDebouncer
 from cluster.observe.view.format import duration, joined, with_verb
 from cluster.values.members import NodeId
@@ -502,3 +503,73 @@ def _find_unconnected_nodes(states: NodeStates, epmd_nodes: frozenset[NodeId]) -
         yield Finding(
             "not-connected", impact, nodes=tuple(alone), alarm=False, subcode="only-in-epmd"
         )
+
+
+DIAGNOSES: Final = (
+    Diagnosis("member-away", ("node-down",), "affected", "A node is down."),
+    Diagnosis("member-away", ("node-stuck",), "affected", "A node is paused or hung."),
+    Diagnosis(
+        "member-away",
+        ("node-unreachable", "connection-lost"),
+        "affected",
+        "A node can't be reached, or can no longer be reached.",
+    ),
+    Diagnosis(
+        "member-away",
+        ("node-full",),
+        "affected",
+        "A node accepts no new connections, probably because of its process or port limit.",
+    ),
+    Diagnosis(
+        "out-of-reach",
+        ("reachable-by-peers",),
+        "none",
+        "A node can't be reached from here, but its peers are connected to it.",
+    ),
+    Diagnosis("was-connected", ("former-peer",), "none", "A node has disconnected recently."),
+    Diagnosis(
+        "not-connected",
+        ("only-in-epmd",),
+        "none",
+        "A node is registered with epmd, but no member is connected to it.",
+    ),
+    Diagnosis(
+        "links-missing", ("cookie-differs",), "affected", "The nodes have different cookies."
+    ),
+    Diagnosis(
+        "application-stopped",
+        ("stopped-on-some-nodes", "stopped-everywhere"),
+        "affected",
+        "An application has stopped.",
+    ),
+    Diagnosis(
+        "application-stopped",
+        ("application-missing",),
+        "affected",
+        "A node doesn't run an application that its peers run.",
+    ),
+    Diagnosis(
+        "application-stopped",
+        ("application-starting",),
+        "affected",
+        "An application has not finished starting.",
+    ),
+    Diagnosis(
+        "messages-wait",
+        ("mailbox-stuck",),
+        "affected",
+        "A process has queued messages, and handles none.",
+    ),
+    Diagnosis(
+        "messages-wait",
+        ("mailbox-slow",),
+        "affected",
+        "A process has so many queued messages that calls can time out.",
+    ),
+    Diagnosis(
+        "messages-wait",
+        ("mailbox-growing", "mailbox-not-shrinking"),
+        "affected",
+        "A process has a long queue, which is growing or not shrinking.",
+    ),
+)

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from itertools import combinations, product
 from typing import Final
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.mesh import ConnectedNodes, reachable_nodes_by_node
 from cluster.observe.view.format import joined, with_verb
 from cluster.values.members import NodeId
@@ -145,3 +146,34 @@ def healing_conditions_and_actions(states: NodeStates) -> tuple[tuple[str, str],
     if steps := [step for side in others if (step := connect_advice(states, largest, side))]:
         return (condition, f"run {' and '.join(steps)}"), *notes[1:]
     return () if others else notes
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "links-missing",
+        ("pair-not-connected",),
+        "affected",
+        "Two nodes are not connected to each other.",
+    ),
+    Diagnosis(
+        "links-missing", ("node-isolated",), "affected", "A node is connected to no other node."
+    ),
+    Diagnosis(
+        "links-missing",
+        ("protocols-differ",),
+        "affected",
+        "The nodes use different distribution protocols.",
+    ),
+    Diagnosis(
+        "links-missing",
+        ("name-kinds-differ",),
+        "affected",
+        "Some nodes use short names, and others use long names.",
+    ),
+    Diagnosis(
+        "links-missing",
+        ("host-not-qualified",),
+        "affected",
+        "The host in a long node name is not fully qualified.",
+    ),
+)

@@ -7,6 +7,7 @@ from itertools import combinations
 from typing import Final, NamedTuple
 
 from cluster.client.network.routing import silence_causes
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding, connected_components
 from cluster.observe.view.format import join_spaced, joined, with_verb
 from cluster.values.members import NodeId
@@ -511,3 +512,105 @@ def find_stopped_mnesia(states: NodeStates) -> Iterator[Finding]:
             short_cause=stopped,
             subcode="mnesia-stopped-without-schema",
         )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "data-diverges",
+        ("mnesia-split", "mnesia-split-disconnected"),
+        "affected",
+        "Mnesia is split, and the sides diverge.",
+    ),
+    Diagnosis(
+        "data-diverges",
+        ("mnesia-split-only-copy", "mnesia-split-only-copy-disconnected"),
+        "affected",
+        "Mnesia is split, and restarting the wrong side would lose a table that is only in memory.",
+    ),
+    Diagnosis(
+        "data-diverges",
+        ("mnesia-split-needs-dump", "mnesia-split-needs-dump-disconnected"),
+        "affected",
+        "Mnesia is split, and every side has a table that is only in its memory.",
+    ),
+    Diagnosis(
+        "not-connected",
+        ("mnesia-never-joined",),
+        "none",
+        "Connected nodes have separate schemas.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("mnesia-stopped", "mnesia-stopped-everywhere"),
+        "affected",
+        "Mnesia has stopped on some nodes, or on all nodes.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("mnesia-stopped-without-schema",),
+        "affected",
+        "Mnesia has stopped on a node that stored nothing on disk.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("tables-loading",),
+        "affected",
+        "Mnesia has not loaded a copy of some tables yet.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        (
+            "newest-copy-down",
+            "newest-copy-stopped",
+            "newest-copy-stuck",
+            "newest-copy-down-or-stopped",
+        ),
+        "affected",
+        "Tables wait for the node with the newest copy, which is down, has stopped Mnesia, or "
+        "is hung.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("only-copy-stuck", "only-copy-lost"),
+        "affected",
+        "The only copy of a table is in the memory of a hung node, or was lost with its node.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("waits-for-stuck-node", "waits-for-only-copy"),
+        "affected",
+        "Transactions wait for a hung node. With `waits-for-only-copy`, it has the only copy "
+        "of a table in memory.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("table-on-other-side",),
+        "affected",
+        "All copies of a table are on another side of a split.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("lock-held",),
+        "affected",
+        "A transaction holds a lock that others are waiting for.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        ("waits-for-stuck-node", "waits-for-only-copy"),
+        "affected",
+        "Transactions wait for a hung node. With `waits-for-only-copy`, it has the only copy "
+        "of a table in memory.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        ("no-table-majority",),
+        "affected",
+        "A table that requires a majority has too few reachable copies.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("copy-holder-dead", "copy-holder-stopped", "copy-holder-stuck"),
+        "affected",
+        "A node with a copy of some tables is dead, has stopped Mnesia, or is hung.",
+    ),
+)

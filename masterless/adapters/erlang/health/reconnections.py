@@ -14,6 +14,7 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from cluster.config import TimeUs
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.view.format import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
@@ -151,3 +152,19 @@ def _recent_loss_notice(pairs: Collection[_Pair]) -> Finding:
     subject, nodes = _describe_connections(pairs)
     impact = f"{subject} dropped in the last {RECENT_US // 60_000_000} minutes"
     return Finding("was-connected", impact, nodes=nodes, alarm=False, subcode="reconnected")
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "was-connected",
+        ("reconnected",),
+        "none",
+        "Two running nodes lost their connection in the last 5 minutes, before the first poll.",
+    ),
+    Diagnosis(
+        "links-missing",
+        ("connections-unstable",),
+        "affected",
+        "A connection between running nodes has dropped briefly three times in 5 minutes.",
+    ),
+)

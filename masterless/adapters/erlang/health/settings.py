@@ -8,43 +8,29 @@ change of a setting passes through that state.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from itertools import permutations
-from typing import Final, TypeVar
+from typing import Final
 
-from cluster.observe.polling.grouping import group_pairs
+from cluster.observe.polling.diagnoses import Diagnosis
+from cluster.observe.polling.grouping import sort_nodes
 from cluster.observe.view.format import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
+from masterless.adapters.equal_settings import find_differences
 from masterless.adapters.erlang.commands import shell_language_of
 from masterless.adapters.erlang.rabbitmq.cluster import BrokerCluster
+from masterless.adapters.erlang.rabbitmq.settings import check_partition_handling
 from masterless.adapters.erlang.replies import NodeStates
 
 TICKS_TOO_RARE: Final = "ticks-too-rare"
-_Value = TypeVar("_Value", int, str)
 
 
 def find_different_settings(cluster: BrokerCluster) -> Iterator[Finding]:
     """Yield a finding for each setting that differs between the nodes that report it."""
     yield from _check_tick_times(cluster)
     yield from _check_overlap_prevention(cluster.nodes)
-    yield from _check_partition_handling(cluster)
-
-
-def _nodes_by_value(values: Mapping[NodeId, _Value]) -> dict[_Value, list[NodeId]]:
-    """Group the nodes by value, the most common value first. In a tie, the larger value is first."""
-    groups = group_pairs((value, name) for name, value in sorted(values.items()))
-    return dict(sorted(groups.items(), key=lambda group: (len(group[1]), group[0]), reverse=True))
-
-
-def _describe(setting: str, groups: Mapping[_Value, list[NodeId]]) -> str:
-    clauses = [f"{value} on {joined(nodes)}" for value, nodes in reversed(list(groups.items()))]
-    return f"{setting} is {', '.join(clauses[:-1])}, but {clauses[-1]}"
-
-
-def _deviating_nodes(groups: Mapping[_Value, list[NodeId]]) -> tuple[NodeId, ...]:
-    _, *others = groups.values()
-    return tuple(sorted(name for nodes in others for name in nodes))
+    yield from check_partition_handling(cluster)
 
 
 def _tick_time_advice(cluster: BrokerCluster, nodes: tuple[NodeId, ...], time_s: int) -> str:
@@ -59,11 +45,15 @@ def _tick_time_advice(cluster: BrokerCluster, nodes: tuple[NodeId, ...], time_s:
 
 def _check_tick_times(cluster: BrokerCluster) -> Iterator[Finding]:
     ticks = {name: state.ticks for name, state in cluster.nodes.items() if state.ticks}
-    groups = _nodes_by_value({name: each.time_s for name, each in ticks.items()})
-    if len(groups) < 2:
+    settings = {name: {"net_ticktime": str(each.time_s)} for name, each in ticks.items()}
+    difference = next(find_differences(settings), None)
+    if difference is None:
         return
-    usual, deviating = next(iter(groups)), _deviating_nodes(groups)
-    step = _tick_time_advice(cluster, deviating, usual)
+    # In a tie, the longer time is the safer one.
+    groups = difference.nodes_by_value
+    usual = max(groups, key=lambda value: (len(groups[value]), int(value)))
+    deviating = sort_nodes(ticks.keys() - groups[usual])
+    step = _tick_time_advice(cluster, deviating, int(usual))
     members = [name for name in ticks if cluster.nodes[name].is_expected]
     dropping = {
         observer
@@ -73,7 +63,7 @@ def _check_tick_times(cluster: BrokerCluster) -> Iterator[Finding]:
     if not dropping:
         yield Finding(
             "views-differ",
-            _describe("net_ticktime", groups),
+            difference.describe(),
             nodes=deviating,
             alarm=False,
             next_step=step,
@@ -83,9 +73,9 @@ def _check_tick_times(cluster: BrokerCluster) -> Iterator[Finding]:
         return
     yield Finding(
         "views-differ",
-        f"Idle connections time out on {joined(sorted(dropping))}",
-        _describe("net_ticktime", groups),
-        tuple(sorted(dropping.union(deviating))),
+        f"Idle connections time out on {joined(sort_nodes(dropping))}",
+        difference.describe(),
+        sort_nodes(dropping.union(deviating)),
         next_step=step,
         short_cause="net_ticktime differs",
         short_step="set the same value on all nodes",
@@ -94,43 +84,35 @@ def _check_tick_times(cluster: BrokerCluster) -> Iterator[Finding]:
 
 
 def _check_overlap_prevention(states: NodeStates) -> Iterator[Finding]:
-    values = {
-        name: str(state.prevents_overlaps).lower()
+    settings = {
+        name: {"prevent_overlapping_partitions": str(state.prevents_overlaps).lower()}
         for name, state in states.items()
         if state.is_expected and state.connects_all and state.prevents_overlaps is not None
     }
-    groups = _nodes_by_value(values)
-    if len(groups) > 1:
+    for difference in find_differences(settings):
         yield Finding(
             "views-differ",
-            _describe("prevent_overlapping_partitions", groups),
+            difference.describe(),
             "it works only if all nodes enable it",
-            _deviating_nodes(groups),
+            difference.deviating_nodes,
             alarm=False,
             next_step="configure the same value on all nodes",
-            short="prevent_overlapping_partitions differs",
+            short=f"{difference.name} differs",
             subcode="overlap-prevention-differs",
         )
 
 
-def _check_partition_handling(cluster: BrokerCluster) -> Iterator[Finding]:
-    """Compare the brokers that use Mnesia. The setting has no effect with Khepri."""
-    values: dict[NodeId, str] = {}
-    for name in cluster.serving:
-        broker = cluster.brokers[name]
-        if broker.store == "mnesia":
-            values[name] = broker.partition_handling
-            if broker.preferred_nodes:
-                values[name] += f" ({', '.join(sorted(broker.preferred_nodes))})"
-    groups = _nodes_by_value(values)
-    if len(groups) > 1:
-        yield Finding(
-            "views-differ",
-            _describe("cluster_partition_handling", groups),
-            "both sides of a network split might keep running",
-            _deviating_nodes(groups),
-            alarm=False,
-            next_step="configure the same value on all brokers",
-            short="cluster_partition_handling differs",
-            subcode="rabbitmq-partition-handling-differs",
-        )
+DIAGNOSES: Final = (
+    Diagnosis(
+        "views-differ",
+        ("ticks-too-rare",),
+        "affected",
+        "`net_ticktime` differs so much that a member drops its idle connections.",
+    ),
+    Diagnosis(
+        "views-differ",
+        ("tick-times-differ", "overlap-prevention-differs"),
+        "none",
+        "`net_ticktime` or `prevent_overlapping_partitions` differs between nodes.",
+    ),
+)

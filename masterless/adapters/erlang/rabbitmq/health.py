@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from cluster.client.network.routing import silence_causes
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import connected_components
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.view.format import counted, join_spaced, joined, with_verb
@@ -481,3 +482,142 @@ def check_metadata_locks(states: NodeStates) -> Iterator[Finding]:
             next_step="check RabbitMQ's log there",
             subcode="rabbitmq-metadata-locked",
         )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "member-away", ("rabbitmq-node-down",), "affected", "A broker is down or unreachable."
+    ),
+    Diagnosis("member-away", ("rabbitmq-node-stuck",), "affected", "A broker is paused or hung."),
+    Diagnosis(
+        "member-away", ("rabbitmq-rejoining",), "affected", "A broker is rejoining the cluster."
+    ),
+    Diagnosis(
+        "member-away", ("rabbitmq-maintenance",), "affected", "A broker is in maintenance mode."
+    ),
+    Diagnosis(
+        "application-stopped",
+        ("rabbitmq-stopped", "rabbitmq-starting"),
+        "affected",
+        "RabbitMQ is stopped, or is still starting, on a running node.",
+    ),
+    Diagnosis(
+        "links-missing",
+        ("rabbitmq-other-cluster",),
+        "affected",
+        "A broker is not in the same cluster as the other brokers.",
+    ),
+    Diagnosis(
+        "data-diverges",
+        ("rabbitmq-partitioned",),
+        "affected",
+        "The network has split the brokers, and the sides diverge.",
+    ),
+    Diagnosis(
+        "split",
+        ("rabbitmq-paused",),
+        "affected",
+        "A broker has paused itself, because it is cut off.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        (
+            "rabbitmq-memory-alarm",
+            "rabbitmq-disk-alarm",
+            "rabbitmq-file-alarm",
+            "rabbitmq-other-alarm",
+        ),
+        "affected",
+        "A broker has raised an alarm for this resource.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        ("rabbitmq-no-metadata-majority",),
+        "affected",
+        "The metadata store or the stream coordinator has no majority.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        ("rabbitmq-store-stopped",),
+        "affected",
+        "The metadata store isn't running on a broker.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        ("rabbitmq-metadata-locked",),
+        "affected",
+        "Changes to queues, exchanges or bindings wait for another operation.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("rabbitmq-paused",),
+        "affected",
+        "A broker has paused itself, because it is cut off.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("rabbitmq-no-queue-majority",),
+        "affected",
+        "Some replicated queues have no majority.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("rabbitmq-queue-down",),
+        "affected",
+        "Some queues have no running replica.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("rabbitmq-connection-limit",),
+        "affected",
+        "A client port has reached its connection limit, so new clients wait or are rejected.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("rabbitmq-tenant-limit",),
+        "affected",
+        "Virtual hosts or users have reached `max-connections`, and no other client can connect.",
+    ),
+    Diagnosis(
+        "quota-used",
+        ("rabbitmq-tenant-full",),
+        "none",
+        "Some virtual hosts or users have reached `max-connections`, so their new clients are rejected.",
+    ),
+    Diagnosis(
+        "quota-used",
+        ("rabbitmq-queue-full",),
+        "none",
+        "Some queues reject new messages at their `max-length`, or are quorum queues above 80% of it, which might reject them.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("rabbitmq-localhost-only",),
+        "affected",
+        "The full quotas admit only users that are limited to localhost and have no connection.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("rabbitmq-listener-closed",),
+        "affected",
+        "A listener is suspended or stopped.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("rabbitmq-vhost-down",),
+        "affected",
+        "A virtual host is down on a broker.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("rabbitmq-replica-stopped",),
+        "affected",
+        "A running broker doesn't run its replica of some queues.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("rabbitmq-replica-removed",),
+        "at-risk",
+        "Some queues count a replica on a broker that has left the cluster.",
+    ),
+)

@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import counted
 from cluster.values.members import NodeId
@@ -115,3 +116,13 @@ def _stuck_lock_finding(
     )
     delay_us = 0 if lock.held_s >= STUCK_AFTER_S else _NOT_YET_US
     return CandidateFinding(finding, delay_us, object_id=int(lock.is_registry_lock))
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "writes-refused",
+        ("global-lock-held", "application-lock-held"),
+        "affected",
+        "A `global` lock is held for a long time, by `global` itself or by an application.",
+    ),
+)

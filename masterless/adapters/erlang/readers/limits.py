@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.values.observer.findings import Finding
 from masterless.adapters.erlang.readers.stopped_applications import proplist_items
 from masterless.adapters.erlang.replies import NodeStates, as_integer, as_list
@@ -116,3 +117,13 @@ def find_resources_near_limit(states: NodeStates) -> Iterator[Finding]:
             short_cause=count,
             subcode=f"{use.resource}-near-limit",
         )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "space-short",
+        ("atoms-near-limit", "processes-near-limit", "ports-near-limit", "files-near-limit"),
+        "affected",
+        "A node has nearly exhausted this resource.",
+    ),
+)

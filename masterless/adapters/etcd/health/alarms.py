@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import format_bytes, joined
 from cluster.values.observer.findings import Finding
@@ -134,3 +135,50 @@ def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(
             Finding("space-short", impact, usage, (name,), next_step=step, subcode=subcode)
         )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "writes-refused",
+        ("full", "full-compact", "full-defragment", "full-raise-quota"),
+        "affected",
+        "The NOSPACE alarm is set. The suffix names the remedy.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        ("alarm-still-set",),
+        "affected",
+        "Space has been freed, but NOSPACE has not been disarmed.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        ("corrupt", "corrupt-unknown-member"),
+        "affected",
+        "The CORRUPT alarm is set, for a known or an unknown member.",
+    ),
+    Diagnosis("writes-refused", ("alarm",), "affected", "Another alarm is set."),
+    Diagnosis(
+        "writes-refused",
+        ("status-error",),
+        "affected",
+        "A member reports an error in its status.",
+    ),
+    Diagnosis(
+        "space-short",
+        ("at-quota-compact", "at-quota-defragment", "at-quota-raise-quota"),
+        "affected",
+        "The next write will raise NOSPACE. The suffix names the remedy.",
+    ),
+    Diagnosis(
+        "space-short",
+        ("nearly-full-compact", "nearly-full-defragment", "nearly-full-raise-quota"),
+        "at-risk",
+        "A database is close to its quota. The suffix names the remedy.",
+    ),
+    Diagnosis(
+        "quota-used",
+        ("filling-compact", "filling-defragment", "filling-raise-quota"),
+        "none",
+        "A database has reached 80% of its quota. The suffix names the remedy.",
+    ),
+)

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from cluster.client.network.routing import silence_causes
 from cluster.config import TimeUs
 from cluster.observe.polling.checks import SETTLE_US, lost_quorum_finding
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.errors import UNRESPONSIVE
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import duration, joined, singular_or_plural, with_verb
@@ -274,3 +275,57 @@ def check_cut_off_from_leader(poll: PollResult) -> Iterator[CandidateFinding]:
                 next_step=CHECK_PEER_URLS, short_cause=short, subcode="cut-off",
             )  # fmt: skip
             yield CandidateFinding(finding, ELECTION_US)
+
+
+DIAGNOSES: Final = (
+    Diagnosis("queries-refused", ("no-leader",), "affected", "The members have no leader."),
+    Diagnosis(
+        "queries-refused",
+        ("leader-hung",),
+        "affected",
+        "The leader doesn't respond, and the other members are electing a new one.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("majority-hung",),
+        "affected",
+        "So many members are unresponsive that the remaining members have no quorum.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("cut-off",),
+        "affected",
+        "A running member is cut off from the quorum.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("token-pending",),
+        "affected",
+        "Authenticated requests time out, because a member applies the log too slowly.",
+    ),
+    Diagnosis("links-missing", ("no-link",), "at-risk", "Two members are not connected."),
+    Diagnosis(
+        "links-missing",
+        ("no-inbound-link",),
+        "at-risk",
+        "The other members can't connect to a member, although it can connect to them.",
+    ),
+    Diagnosis(
+        "no-spare",
+        ("member-hung",),
+        "at-risk",
+        "A member is unresponsive, and one more failure would stop all writes.",
+    ),
+    Diagnosis(
+        "answers-slow", ("slow-reads",), "affected", "Writes and linearizable reads are slow."
+    ),
+    Diagnosis(
+        "answers-slow", ("slow-disk",), "affected", "A member's disk is slow to synchronize."
+    ),
+    Diagnosis(
+        "member-away",
+        ("learner-hung",),
+        "at-risk",
+        "A learner accepts connections but doesn't respond. The voting members aren't affected.",
+    ),
+)

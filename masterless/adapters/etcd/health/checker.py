@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from cluster.config import TimeUs
 from cluster.observe.polling.checks import SETTLE_US, check_versions
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import (
     CandidateFinding,
     FindingDebouncer,
@@ -226,3 +227,44 @@ def _check_versions(poll: PollResult) -> Iterator[CandidateFinding]:
     versions = {poll.names[id_]: member.status.version for id_, member in poll.answers.items()}
     yield from check_versions(versions)
     yield from map(CandidateFinding, RELEASES.check_untested(versions.values()))
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "no-spare",
+        ("member-down",),
+        "at-risk",
+        "A member is down, and one more failure would stop all writes.",
+    ),
+    Diagnosis(
+        "no-spare",
+        ("leader-replaced",),
+        "at-risk",
+        "The leader failed and was replaced, and one more failure would stop all writes.",
+    ),
+    Diagnosis(
+        "no-spare",
+        ("depends-on-member",),
+        "at-risk",
+        "The quorum depends on one member, because too few of the other members are connected "
+        "to each other.",
+    ),
+    Diagnosis(
+        "no-spare",
+        ("two-members",),
+        "none",
+        "The cluster has too few members to tolerate a failure.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("log-behind",),
+        "at-risk",
+        "A member has not applied entries that were committed some time ago.",
+    ),
+    Diagnosis(
+        "leader-changed",
+        ("new-leader", "reelected"),
+        "none",
+        "An election has chosen another leader, or the same leader again.",
+    ),
+)

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.unreliable_links import count_culprits
 from cluster.config import SECOND, TimeUs
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.values.observer.findings import UNRELIABLE_LINKS, Finding
 from masterless.adapters.etcd.health.poll_result import PollResult
@@ -93,3 +94,13 @@ class LinkTracker:
                 subcode=UNRELIABLE_LINKS,
             )
             yield CandidateFinding(finding)
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "links-missing",
+        ("unreliable-links",),
+        "affected",
+        "The connections between most members break and return, although the members respond.",
+    ),
+)

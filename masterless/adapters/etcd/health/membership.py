@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.observe.polling.checks import SETTLE_US
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding, unknown_address_finding
 from cluster.observe.view.format import joined, singular_or_plural, with_verb
 from cluster.values.members import NodeId
@@ -151,3 +152,33 @@ def check_unstarted_members(poll: PollResult) -> Iterator[CandidateFinding]:
                 short_step=f"start {name}, or remove it", subcode="unstarted-voter",
             )  # fmt: skip
             yield CandidateFinding(finding)
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "queries-refused",
+        ("other-cluster",),
+        "affected",
+        "A member belongs to a different cluster, and rejects writes.",
+    ),
+    Diagnosis(
+        "leader-changed",
+        ("since-start",),
+        "none",
+        "A member has seen many leader changes since it started. They might be long ago.",
+    ),
+    Diagnosis("not-started", ("learner",), "none", "A learner was added, but has not started."),
+    Diagnosis("member-away", ("unstarted-voter",), "at-risk", "An added voter has not started."),
+    Diagnosis(
+        "member-away",
+        ("cluster-id-mismatch",),
+        "affected",
+        "A member can't join, because it has a different cluster ID.",
+    ),
+    Diagnosis(
+        "data-diverges",
+        ("two-clusters",),
+        "affected",
+        "The members form two clusters with different data.",
+    ),
+)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.values.observer.findings import Finding
 from masterless.adapters.equal_settings import find_differences
@@ -33,3 +34,10 @@ def check_settings(poll: PollResult) -> Iterator[CandidateFinding]:
             subcode="settings-differ",
         )
         yield CandidateFinding(finding)
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "setup-incomplete", ("settings-differ",), "none", "The members have different quotas."
+    ),
+)

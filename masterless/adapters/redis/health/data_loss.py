@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.config import TimeUs
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import counted, format_bytes, joined, with_verb
 from cluster.values.members import NodeId
@@ -602,3 +603,45 @@ def _started_empty(info: InfoFields, key_count: int) -> bool:
             return False
     changes = int_or_zero(info.get("rdb_changes_since_last_save", ""))
     return not key_count or loaded == "0" or (loaded is None and key_count <= changes)
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "data-lost",
+        ("replica-has-keys", "replicas-have-keys", "empty-master-replica-has-keys"),
+        "affected",
+        "A master restarted without keys that its replica still has. The replica drops them "
+        "when it synchronizes.",
+    ),
+    Diagnosis(
+        "data-lost",
+        ("keys-lost", "lost-in-restart"),
+        "affected",
+        "A master has fewer keys than before its restart.",
+    ),
+    Diagnosis(
+        "data-lost",
+        ("unreplicated-writes",),
+        "affected",
+        "A replica took over before it had received all of its master's writes.",
+    ),
+    Diagnosis(
+        "data-lost",
+        ("fewer-keys-than-peers",),
+        "affected",
+        "A master restarted without data, and has far fewer keys than the other masters.",
+    ),
+    Diagnosis(
+        "data-lost",
+        ("replicas-had-copied",),
+        "affected",
+        "A master restarted without data, and its replicas had received data before the restart.",
+    ),
+    Diagnosis(
+        "data-lost",
+        ("snapshot-not-loaded",),
+        "affected",
+        "A master restarted without loading its snapshot.",
+    ),
+    Diagnosis("began-empty", ("all-masters",), "none", "All masters restarted without data."),
+)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.view.format import joined, with_verb
@@ -82,3 +83,13 @@ def _missing_finding(poll: PollResult, extension: str, ids: list[str]) -> Findin
         short_step="load it again",
         subcode=EXTENSION_MISSING,
     )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "queries-refused",
+        ("extension-missing",),
+        "affected",
+        "A master has lost a module or a function library that other masters still have.",
+    ),
+)

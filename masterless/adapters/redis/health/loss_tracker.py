@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import TimeUs
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import counted
 from cluster.values.members import NodeId
@@ -165,3 +166,13 @@ def _loss_finding(poll: PollResult, node_id: str, loss: KeyLoss) -> Finding:
         short_cause=short, subcode="lost-in-failover",
     )  # fmt: skip
     return with_file_copy_advice(finding, [former]) if poll.is_dead(loss.former_master) else finding
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "data-lost",
+        ("lost-in-failover",),
+        "affected",
+        "A new master has fewer keys than the master that it replaced.",
+    ),
+)

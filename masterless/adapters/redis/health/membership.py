@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from typing import Final
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import joined
 from cluster.values.members import NodeId
@@ -57,3 +59,19 @@ def check_stale_entries(
             subcode="stale-entry",
         )
         yield CandidateFinding(finding)
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "member-away",
+        ("stale-entry",),
+        "at-risk",
+        "A dead node has no slots, and some nodes have forgotten it or have never reached it.",
+    ),
+    Diagnosis(
+        "links-missing",
+        ("bus-blocked",),
+        "at-risk",
+        "A running node can't vote or be elected, because its cluster bus is blocked.",
+    ),
+)

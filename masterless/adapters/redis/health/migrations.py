@@ -12,6 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import TimeUs
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import joined, singular_or_plural
 from cluster.values.observer.findings import Finding
@@ -210,3 +211,37 @@ def _cluster_fix_advice(poll: PollResult) -> str:
         files = singular_or_plural(dead, "its files", "their files")
         return f"start {joined(dead)} after copying {files}, and then {fix}"
     return fix
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "slots-moving",
+        ("migrating", "atomic"),
+        "none",
+        "Slots are migrating, key by key or atomically.",
+    ),
+    Diagnosis(
+        "slots-moving",
+        ("between-slots",),
+        "none",
+        "A resharding has finished one slot, and has not opened the next.",
+    ),
+    Diagnosis(
+        "slots-moving",
+        ("open",),
+        "none",
+        "A slot is open for migration, and no key has been seen moving yet.",
+    ),
+    Diagnosis(
+        "move-stuck",
+        ("idle", "half-open"),
+        "affected",
+        "A migration is stuck. With `half-open`, only one of the two masters has the slot open.",
+    ),
+    Diagnosis(
+        "move-stuck",
+        ("target-down",),
+        "affected",
+        "The target of a migration is dead, and the source still redirects clients to it.",
+    ),
+)

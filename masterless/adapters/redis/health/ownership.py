@@ -7,9 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
+from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import joined, with_verb
 from cluster.values.observer.findings import Finding
@@ -220,3 +222,73 @@ def check_disputed_slots(poll: PollResult) -> Iterator[CandidateFinding]:
         cause = f"{joined(names)} {'both' if len(owners) == 2 else 'all'} accept writes"
         finding = Finding("owners-disagree", impact, cause, names, subcode="several-masters")
         yield CandidateFinding(finding, LASTS_US, slots[0])
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "queries-refused",
+        ("masters-unmet",),
+        "affected",
+        "Masters own different slots but don't know each other, as in an unfinished creation.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("own-slots-missing",),
+        "affected",
+        "A master doesn't know that it owns some slots.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("isolated-master",),
+        "affected",
+        "A master knows no other node, although its peers still list it.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("forgotten-master",),
+        "affected",
+        "Some nodes don't know a running master.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("unknown-dead-master",),
+        "affected",
+        "Some nodes don't know a master that is dead.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("reset-takeover", "reset-meet"),
+        "affected",
+        "A master was reset, and no longer serves its slots.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("reset-empty*",),
+        "affected",
+        "A master was flushed and reset, and its keys are lost.",
+    ),
+    Diagnosis(
+        "data-lost",
+        ("emptied-and-reset",),
+        "affected",
+        "A master was flushed and reset, and its keys are lost.",
+    ),
+    Diagnosis(
+        "owners-disagree",
+        ("two-clusters",),
+        "affected",
+        "The specified nodes belong to different clusters.",
+    ),
+    Diagnosis(
+        "owners-disagree",
+        ("redirect-loop",),
+        "affected",
+        "The nodes redirect clients to each other.",
+    ),
+    Diagnosis(
+        "owners-disagree",
+        ("several-masters",),
+        "affected",
+        "Several masters accept writes for the same slots.",
+    ),
+)

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from cluster.client.network.routing import silence_causes
 from cluster.observe.polling.checks import quorum_size
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.view.format import joined, with_verb
@@ -440,3 +441,85 @@ def _may_be_too_old(poll: PollResult, replica: NodeEntry) -> bool:
     info = poll.info_of(replica.id)
     failed_s = (poll.at + poll.reference.clock_ahead_us - poll.last_pong_us(replica.master)) / 1e6
     return data_age_limit_s(info) is None and data_age_s(info) > failed_s + IDLE_LINK_S
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "queries-refused",
+        ("failover-expected*",),
+        "affected",
+        "A master is dead, and a replica can take over.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("no-candidate*",),
+        "affected",
+        "A master is dead, and no replica can take over, or the failover is overdue.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("too-few-voters*",),
+        "affected",
+        "A master is dead, and too few masters are left to elect a successor.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("address-taken*",),
+        "affected",
+        "A new node is running at the address of a dead master.",
+    ),
+    *(
+        Diagnosis("queries-refused", (f"master-{outage}*",), "affected", f"A master {text}.")
+        for outage, (text, _) in OUTAGE_TEXT.items()
+        if outage != "max-clients"
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("max-clients",),
+        "affected",
+        "A master has reached its limit of clients.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("minority-master",),
+        "affected",
+        "A master can't reach a majority of the masters.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("marks-master-dead",),
+        "affected",
+        "One master rejects queries, because it has marked another master as dead.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("rejoin-delay",),
+        "affected",
+        "A master waits a few seconds after rejoining before it serves queries.",
+    ),
+    Diagnosis("queries-refused", ("unowned-slots",), "affected", "Some slots have no master."),
+    Diagnosis(
+        "queries-refused",
+        ("cluster-down-*",),
+        "affected",
+        "The whole cluster rejects queries. The rest of the subcode gives the cause.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("cluster-down-masters-isolated",),
+        "affected",
+        "The masters can't reach each other.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("cluster-down-single-node",),
+        "affected",
+        "The node knows no other node.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("cluster-down-not-created",),
+        "affected",
+        "No slot has a master yet.",
+    ),
+)

@@ -17,6 +17,7 @@ from itertools import pairwise
 from typing import Final
 
 from cluster.config import SECOND, TimeUs
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.leader_history import RECENT_MINUTES, RECENT_US
 from cluster.values.members import NodeId
@@ -180,3 +181,19 @@ def _describe_count(master: NodeId, count: int, kind: str) -> str:
 
 def _uptime_s(info: InfoFields) -> int:
     return int_or_zero(info.get("uptime_in_seconds", ""))
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "unstable",
+        ("reconnects",),
+        "none",
+        "A replica keeps reconnecting to its master, with a partial sync each time.",
+    ),
+    Diagnosis(
+        "unstable",
+        ("earlier",),
+        "none",
+        "A master has counted many syncs, and the last one was at most five minutes ago.",
+    ),
+)

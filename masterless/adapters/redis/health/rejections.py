@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import TimeUs
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import counted, format_bytes, joined, with_verb
 from cluster.values.observer.findings import Finding
@@ -342,3 +343,49 @@ def check_paused_writes(poll: PollResult) -> Iterator[CandidateFinding]:
                 subcode="client-pause",
             )
         yield CandidateFinding(finding, PAUSED_US)
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "queries-refused",
+        ("no-endpoint",),
+        "affected",
+        "A node redirects clients to an unknown host.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("no-permission",),
+        "affected",
+        "Clients lack permission for their commands on a master.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        ("acl-differs",),
+        "affected",
+        "A user can write on some nodes, but not on others.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        ("paused", "client-pause"),
+        "affected",
+        "A master has paused writes. With `client-pause`, the cause is `CLIENT PAUSE`.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        ("misconf*", "noreplicas*", "oom*", "readonly"),
+        "affected",
+        "A master rejects writes with the error of this name.",
+    ),
+    Diagnosis(
+        "writes-refused",
+        ("save-failed",),
+        "affected",
+        "A master rejects writes, because it failed to save its data.",
+    ),
+    Diagnosis(
+        "quota-used",
+        ("client-buffers",),
+        "none",
+        "Client buffers use at least a quarter of a master's `maxmemory`, and the data alone would fit.",
+    ),
+)

@@ -6,6 +6,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding, IsUnsettled
 from cluster.observe.view.format import joined, singular_or_plural, with_verb
 from cluster.values.observer.findings import Finding
@@ -296,3 +297,41 @@ def check_replicas(
         )  # fmt: skip
         yield CandidateFinding(with_advice(finding, steps), LASTS_US if uncertain else 0)
     yield from _check_new_masters_lack_replicas(poll, alone, guessed)
+
+
+DIAGNOSES: Final = (
+    *(
+        Diagnosis("copies-missing", (f"replica-{outage}",), "at-risk", f"A replica {text}.")
+        for outage, (text, _) in OUTAGE_TEXT.items()
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("promoted", "several-promoted", "all-promoted"),
+        "at-risk",
+        "Replicas have replaced dead masters, and have no replicas of their own.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("peer-dead", "replica-dead", "several-without-replica"),
+        "at-risk",
+        "Masters have no replica left, because the other nodes of their shards are dead.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("replica-link-down",),
+        "at-risk",
+        "A replica has lost the connection to its master.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("replica-client-pause",),
+        "at-risk",
+        "A replica doesn't apply its master's writes, because its clients are paused.",
+    ),
+    Diagnosis(
+        "copies-missing",
+        ("disk-error",),
+        "at-risk",
+        "A node can't write its snapshot or its append-only file.",
+    ),
+)

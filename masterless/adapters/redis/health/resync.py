@@ -13,6 +13,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import joined, with_verb
 from cluster.values.observer.findings import Finding
@@ -170,3 +171,13 @@ def _may_have_tried_before(master: InfoFields, replica: InfoFields) -> bool:
     is_loading = "1" in (replica.get("loading"), replica.get("async_loading"))
     was_linked = replica.get("master_link_down_since_seconds", "").isdigit()
     return received > current + HEADER_BYTES_MAX and not is_loading and not was_linked
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "copies-missing",
+        ("resync-loop",),
+        "at-risk",
+        "A replica repeatedly restarts its full synchronization.",
+    ),
+)

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Set
+from typing import Final
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.view.format import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
@@ -150,3 +152,31 @@ def _check_absent_members(
         subcode="horde-member-absent",
         link="members",
     )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "member-away",
+        ("horde-member-absent",),
+        "at-risk",
+        "No node is connected to a Horde member.",
+    ),
+    Diagnosis(
+        "application-stopped",
+        ("horde-not-running",),
+        "affected",
+        "A Horde member is not running on a node where the other members expect it.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("horde-no-quorum",),
+        "affected",
+        "A Horde supervisor has no quorum, and can't start processes.",
+    ),
+    Diagnosis(
+        "views-differ",
+        ("horde-members-differ",),
+        "affected",
+        "The members of a Horde supervisor or registry differ between nodes.",
+    ),
+)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.view.format import counted, joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
@@ -208,3 +209,28 @@ def _format_process_ref(target: ProcessRef) -> str:
     if isinstance(target, Pid):
         return f"{format_pid(target)} on {target.node}"
     return f"`{display_name(target[0])}` on {target[1]}"
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "messages-wait", ("deadlock",), "affected", "Processes wait for each other's replies."
+    ),
+    Diagnosis(
+        "messages-wait",
+        ("server-hung", "supervisor-hung"),
+        "affected",
+        "A server or a supervisor doesn't respond to calls.",
+    ),
+    Diagnosis(
+        "messages-wait",
+        ("calls-postponed",),
+        "affected",
+        "A process has left calls unanswered for a long time.",
+    ),
+    Diagnosis(
+        "owners-disagree",
+        ("name-runs-twice",),
+        "affected",
+        "A name that should be unique runs on several nodes.",
+    ),
+)

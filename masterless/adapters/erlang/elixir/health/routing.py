@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence, Set
+from typing import Final
 
 from cluster.analysis.percentages import format_percent
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.view.format import counted, joined
 from cluster.observe.view.rings.ring_ranges import (
     fraction_with_different_owners,
@@ -237,3 +239,43 @@ def _check_ring_owners(
                 link="ring",
             )
     return None
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "owners-disagree",
+        ("rings-differ",),
+        "affected",
+        "The hash rings of the nodes route some keys differently.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("ring-owner-absent", "ring-owner-hidden"),
+        "affected",
+        "A hash ring routes keys to an absent node, or to a hidden node.",
+    ),
+    Diagnosis(
+        "queries-refused",
+        ("ring-owner-inspector",),
+        "affected",
+        "A hash ring routes keys to another masterless command.",
+    ),
+    Diagnosis(
+        "views-differ",
+        ("pubsub-pools-differ", "tracker-pools-differ"),
+        "affected",
+        "The `pool_size` of Phoenix.PubSub or Phoenix.Tracker differs between nodes.",
+    ),
+    Diagnosis(
+        "views-differ",
+        ("pubsub-members-differ",),
+        "affected",
+        "Broadcasts miss some connected nodes, because their `pg` scope is out of sync.",
+    ),
+    Diagnosis(
+        "views-differ",
+        ("presences-differ",),
+        "affected",
+        "A node keeps an outdated list of presences.",
+    ),
+)

@@ -8,8 +8,9 @@ another release, so its earlier services aren't expected. A stopped application 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
+from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.view.format import joined
 from cluster.values.members import NodeId
@@ -90,3 +91,13 @@ def _finding(node: NodeId, services: list[_Service]) -> Finding:
         short_step="check the log",
         subcode="shared-service-stopped",
     )
+
+
+DIAGNOSES: Final = (
+    Diagnosis(
+        "application-stopped",
+        ("shared-service-stopped",),
+        "affected",
+        "A `pg` scope, Horde instance, PubSub, tracker or ring has disappeared from a node, but its peers still run it. Only a dashboard or `--watch` can report this.",
+    ),
+)
