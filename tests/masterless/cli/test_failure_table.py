@@ -218,7 +218,6 @@ def test_event_log_names_the_failure_of_each_node() -> None:
         assert f"{each.node}: {FAILURE_TABLE[each.failure].label}" in line.text
 
 
-@pytest.mark.wording
 def test_wrong_token_is_not_called_missing() -> None:
     error = RequestError("-", "auth", "no token", "the token is unknown", HttpReply(401, {}, b""))
     message = str(http_requests.to_command_error("h:1", error))

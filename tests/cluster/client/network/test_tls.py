@@ -130,7 +130,6 @@ def test_renewed_client_certificate_is_used_once_its_key_matches(tmp_path: Path)
     assert handshake(client, server, "other")
 
 
-@pytest.mark.wording
 def test_error_for_a_directory_names_the_variable(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
