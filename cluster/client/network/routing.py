@@ -108,7 +108,9 @@ def open_blocking_socket(host: str, port: int, timeout_s: float) -> socket.socke
         try:
             return socket.create_connection((host, port), timeout_s, all_errors=True)
         except ExceptionGroup as group:
-            raise most_informative_error(group.exceptions) from None
+            errors = group.exceptions
+        # Inside the handler, the error would get the group that contains it as its context.
+        raise most_informative_error(errors)
     attempt = route.connect(host, port)
     try:
         sock = attempt.result(timeout_s)
