@@ -142,9 +142,21 @@ def _describe_replica_change(old: Evidence | None, new: Evidence | None) -> Phra
     current = {each.node for each in replicas_in_state(new, "current")}
     for state in ("behind", "diverged", "unknown"):
         current.difference_update(each.node for each in replicas_in_state(new, state))
+    # A promotion makes a replica current without giving it the missing data.
+    current.difference_update(_promoted_nodes(old or Evidence(()), new))
     if names := [name for name in before if name in current]:
         return Phrase(f"The data on {joined(names)} is current again", "good")
     return None
+
+
+def _promoted_nodes(old: Evidence, new: Evidence) -> set[NodeId]:
+    """Return the nodes that now lead data whose leader was another node, or that is new."""
+
+    def leaders(evidence: Evidence) -> set[tuple[NodeId, str]]:
+        replicas = (each for required in evidence.requirements for each in required.replicas)
+        return {(each.node, each.subject) for each in replicas if each.role == "leader"}
+
+    return {node for node, _ in leaders(new) - leaders(old)}
 
 
 def _stalled_replicas(evidence: Evidence) -> dict[NodeId, str]:

@@ -56,7 +56,7 @@ class Replica(Struct, frozen=True, array_like=True):
     is_suspect: bool = False
     """Whether the state is unknown, but the readings suggest that the replica is behind."""
     is_idle: bool = False
-    """Whether nothing is known to be copying the missing data to a recovering replica."""
+    """Whether nothing is known to be copying the missing data to the replica."""
 
     @property
     def is_catching_up(self) -> bool:

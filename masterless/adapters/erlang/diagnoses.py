@@ -10,6 +10,7 @@ from masterless.adapters.erlang.elixir.health import horde, processes, routing, 
 from masterless.adapters.erlang.health import checker, links, mnesia, reconnections
 from masterless.adapters.erlang.health import settings as health_settings
 from masterless.adapters.erlang.rabbitmq import health as rabbitmq_health
+from masterless.adapters.erlang.rabbitmq import promotions
 from masterless.adapters.erlang.rabbitmq import settings as rabbitmq_settings
 from masterless.adapters.erlang.readers import global_locks, limits
 
@@ -41,6 +42,7 @@ DIAGNOSES: Final = DiagnosisTable(
         "RabbitMQ",
         (
             *rabbitmq_health.DIAGNOSES,
+            *promotions.DIAGNOSES,
             *rabbitmq_settings.DIAGNOSES,
         ),
     ),

@@ -107,7 +107,7 @@ RULES: Final = (
         "replica-recovering",
         check_replica_states,
         "info",
-        "A replica of an external system is catching up, is waiting for a sync or is an unsynchronized mirror, and doesn't count as a copy yet.",
+        "A replica of an external system is catching up or is waiting for a sync, and doesn't count as a copy yet.",
         subcodes={"replica-idle": "Nothing is known to be copying the missing data."},
         explains=Symptom.ALL_AVAILABLE,
         state="RECOVERING",

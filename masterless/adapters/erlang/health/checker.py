@@ -43,6 +43,7 @@ from masterless.adapters.erlang.rabbitmq.cluster import BrokerCluster
 from masterless.adapters.erlang.rabbitmq.evidence import build_health_evidence
 from masterless.adapters.erlang.rabbitmq.health import check_metadata_locks, find_broker_problems
 from masterless.adapters.erlang.rabbitmq.positions import PositionTracker
+from masterless.adapters.erlang.rabbitmq.promotions import PromotionTracker
 from masterless.adapters.erlang.readers.global_locks import find_stuck_locks
 from masterless.adapters.erlang.readers.limits import find_resources_near_limit
 from masterless.adapters.erlang.readers.processes import (
@@ -89,6 +90,7 @@ class ErlangHealthChecker:
         self._tracker = FindingDebouncer()
         self.positions = PositionTracker()
         self.reconnections = ReconnectionTracker()
+        self._promotions = PromotionTracker()
         self.broker_evidence: Evidence | None = None
         """The evidence of the last check about RabbitMQ, or None if no node has a broker."""
 
@@ -125,6 +127,7 @@ class ErlangHealthChecker:
         if any(each.subcode == TICKS_TOO_RARE for each in settings):
             drops = []  # The tick times explain them.
         candidates = (
+            *self._promotions.check(cluster, now),
             *broker_problems,
             *check_metadata_locks({} if stuck else brokers),
             *erlang_mnesia.find_mnesia_partitions(others),

@@ -61,7 +61,7 @@ class PositionTracker:
                 yield Replica(name, role, "behind", reason="it is catching up", is_recovering=True)
             elif name in replicas.unsynchronized:
                 reason = "its mirror lacks the older messages"
-                yield Replica(name, role, "behind", reason=reason, is_recovering=True, is_idle=True)
+                yield Replica(name, role, "behind", reason=reason, is_idle=True)
             elif _has_hung_log_writer(cluster, name, replicas):
                 reason = "its write-ahead log is stalled, so it can't confirm new messages"
                 yield Replica(name, role, "behind", reason=reason, next_step="check its disk")

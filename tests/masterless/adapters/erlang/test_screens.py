@@ -232,7 +232,7 @@ def test_unconnected_nodes_do_not_agree() -> None:
 def test_status_omits_columns_that_erlang_does_not_report() -> None:
     shown = scene()
     document = build_status(shown.view, shown.now)
-    head, *lines = status_text(document)[1:]
+    head, *lines = status_text(document)[2:]
     assert head.split() == ["node", "state", "seen", "by", "details"]
     assert lines[0].endswith("longest mailbox 3,104 at Quiz.Router, run queue 2, processes 1,204")
     assert document.nodes[0].keys is None

@@ -150,13 +150,13 @@ async def database_fills(session: Session, stored: int, used: int, compacted: in
     own[etcd_member.STATUS] = re.sub(
         r'InUse":"\d+"', f'InUse":"{used}000"', own[etcd_member.STATUS]
     )
-    kept = [line for line in own[etcd_member.METRICS].splitlines() if "quota" not in line]
-    kept += [
-        "etcd_server_quota_backend_bytes 1e+06",
-        "etcd_debugging_mvcc_current_revision 9",
-        f"etcd_debugging_mvcc_compact_revision {compacted}",
-    ]
-    own[etcd_member.METRICS] = "\n".join(kept)
+    for answers in cluster.answers.values():
+        kept = [line for line in answers[etcd_member.METRICS].splitlines() if "quota" not in line]
+        answers[etcd_member.METRICS] = "\n".join([*kept, "etcd_server_quota_backend_bytes 1e+06"])
+    own[etcd_member.METRICS] += (
+        "\netcd_debugging_mvcc_current_revision 9"
+        f"\netcd_debugging_mvcc_compact_revision {compacted}"
+    )
     await cluster.look()
 
 

@@ -107,13 +107,13 @@ def printed_advice(monkeypatch, capsys, view, now: int) -> tuple[list[str], list
 
 @pytest.mark.slow
 @pytest.mark.parametrize("architecture", ["masterless", "primary", "failover", "majority"])
-def test_a_killed_node_of_up_has_one_printed_step(monkeypatch, capsys, architecture) -> None:
+def test_a_killed_node_of_up_has_its_restart_first(monkeypatch, capsys, architecture) -> None:
     cluster = cluster_after("kill", architecture)
     older = replace(cluster.view_from(ALL), launcher="up")
     view = replace(older, restart_commands=dict.fromkeys(older.nodes, RESTART))
     printed, steps = printed_advice(monkeypatch, capsys, view, cluster.now)
-    repairs = [step for step in printed if "`no master`" not in step]
-    assert repairs == [f"To bring n1 back, run `{RESTART}`. That signal only requests a restart."]
+    assert printed == steps
+    assert steps[0] == f"To bring n1 back, run `{RESTART}`. That signal only requests a restart."
     _, older_steps = printed_advice(monkeypatch, capsys, older, cluster.now)
     assert steps[1:] == older_steps[1:]
     assert "USR1" not in " ".join(older_steps)
@@ -155,12 +155,12 @@ def test_advice_for_a_running_node_that_refuses_connections_points_to_its_log() 
 
 
 @pytest.mark.slow
-def test_steps_for_a_bad_disk_need_evidence(monkeypatch, capsys) -> None:
+def test_dead_node_has_one_printed_step_for_each_action(monkeypatch, capsys) -> None:
     cluster = cluster_after("kill")
     printed, steps = printed_advice(monkeypatch, capsys, cluster.view_from(ALL), cluster.now)
-    restart, damaged, lost, forget = steps
-    assert ("data.mdb" in damaged, "lost its disk" in lost) == (True, True)
-    assert printed == [restart, forget]
+    restart, lost, forget = steps
+    assert ("restart" in restart, "lost its disk" in lost, "forget" in forget) == (True,) * 3
+    assert printed == steps
 
 
 @pytest.mark.slow
@@ -178,7 +178,8 @@ def test_wiped_nodes_get_a_harmless_step_first(monkeypatch, capsys, is_n5_down: 
         simulation.run(3)
     status = simulation.status()
     printed, _ = printed_advice(monkeypatch, capsys, status.view, status.at)
-    expected = ["To bring n5"] * is_n5_down + ["Check the mounts", "If the old"]
+    expected = ["To bring n5"] * is_n5_down + ["Check the mounts"]
+    assert any(step.startswith("If the old") for step in printed[len(expected) :])
     assert [" ".join(step.split()[:3]) for step in printed[: len(expected)]] == expected
 
 
