@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Iterator
 from functools import cached_property
+from itertools import dropwhile
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -100,8 +101,9 @@ class Outputs:
     @cached_property
     def labels(self) -> dict[NodeId, str]:
         """The state of each node in the table of `status`."""
-        lines = status_text(self._status, summary=self.summary)[len(self.summary) :]
-        rows = (re.split(r" {2,}", line) for line in lines[1 : len(self.view.nodes) + 1])
+        lines = status_text(self._status, summary=self.summary)
+        _, *table = dropwhile(lambda line: not line.startswith("node  "), lines)
+        rows = (re.split(r" {2,}", line) for line in table[: len(self.view.nodes)])
         return {NodeId(name): label for name, label, *_ in rows}
 
     @cached_property
