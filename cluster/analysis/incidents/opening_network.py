@@ -169,7 +169,7 @@ def _needs_incident(
             return True
         # Another tool can heal the links without ending the fault.
         is_new = cluster.cuts[-1].at >= healed_at or split.declared_at > healed_at
-        return is_new and not _is_undetected_isolation(cluster)
+        return is_new and not _is_undetected_isolation(incidents, cluster)
     if cluster.node(split.sides[0][0]).external:
         return False  # The incidents of an external system are those of its single nodes.
     if not split.declared_at:
@@ -199,10 +199,15 @@ def _last_return_among(node: ObservedNode, peers: frozenset[NodeId]) -> TimeUs:
     return max((each.since for each in opinions if each.state is ALIVE), default=0)
 
 
-def _is_undetected_isolation(cluster: ObservedCluster) -> bool:
+def _is_undetected_isolation(incidents: tuple[Incident, ...], cluster: ObservedCluster) -> bool:
     """Return whether the only cut is the isolation of a node that no peer has declared dead. That
     node has an incident of its own, which a heal would end as a false alarm.
+
+    A fault of every link can postpone that declaration for long, because nodes that miss many probes
+    extend their timeouts. The isolation is then a split from its start.
     """
+    if open_network_incident(incidents):
+        return False
     commands = [cut for cut in cluster.cuts if not cut.is_reported_by_node]
     if len(commands) != 1 or commands[0].kind != "isolate":
         return False

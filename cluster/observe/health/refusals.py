@@ -15,6 +15,7 @@ from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.masters import leading_since
 from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.stability import instabilities
+from cluster.observe.state.sides import last_heal_at
 from cluster.observe.view.format import joined
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.values.faults import FAULTS
@@ -147,13 +148,13 @@ def currently_failing_nodes(view: ClusterView, now: int, service: RequestService
 
 
 def _last_leftover_at(view: ClusterView, service: RequestService) -> int:
-    """Return the time by which the requests from before the last member's return have timed out, or 0
+    """Return the time by which the requests from before the last heal or return have timed out, or 0
     while a fault remains. The member lists show that return even to an observer without history.
     """
     is_injected = any(FAULTS[each.kind].affects_network for each in view.casebook.lives.faults)
     if is_injected or view.casebook.network_fault or instabilities(view, view.at):
         return 0
-    returned_at = 0
+    returned_at = last_heal_at(view, view.nodes)
     for name in member_agreement(view, view.at).observers:
         for belief in view.nodes[name].beliefs.values():
             if MemberState.SUSPECT <= belief.state <= MemberState.DEAD:

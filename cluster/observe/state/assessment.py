@@ -49,7 +49,7 @@ from cluster.observe.state.data.placement import (
 from cluster.observe.state.data.unrepaired import unrepaired_nodes
 from cluster.observe.state.masters import acting_masters, architecture_of
 from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
-from cluster.observe.state.nodes.diagnoses import FAILED_DISK, Diagnosis, diagnose_nodes
+from cluster.observe.state.nodes.diagnoses import FAILED_DISK, Diagnosis, diagnose_nodes, slow_nodes
 from cluster.observe.state.nodes.keepers import absent_keepers
 from cluster.observe.state.nodes.service import accepts_requests
 from cluster.observe.state.reachability import can_requests_time_out, nodes_without_master
@@ -307,9 +307,15 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     missing_writes: set[NodeId] = set()
     if ring is not None and not is_external:
         missing_writes.update(name for name, each in diagnoses.items() if each in FAILED_DISK)
+        slow = slow_nodes(view, now)
         for side in sides:
             missing_writes |= backlogged_nodes(
-                view, now, side.nodes, is_split=len(sides) > 1, has_faulty_links=has_faulty_links
+                view,
+                now,
+                side.nodes,
+                slow=slow,
+                is_split=len(sides) > 1,
+                has_faulty_links=has_faulty_links,
             )
         missing_writes = {name for name in missing_writes if partitions_by_node(ring).get(name)}
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from cluster.observe.view.model import ClusterView
 from cluster.values.members import NodeId
 
@@ -40,3 +42,9 @@ def links_cut_both_ways(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
         for peer in fault.peers
     }
     return sorted(link for link in links if running.issuperset(link))
+
+
+def last_heal_at(view: ClusterView, names: Iterable[NodeId]) -> int:
+    """Return the time at which a cut, or an injected fault of one of these nodes, last ended, or 0."""
+    lives = view.casebook.lives
+    return max([lives.healed_at, *(lives.node(name).healed_at for name in names)])

@@ -193,9 +193,7 @@ class RedisServer:
         """The number of the survey in which the offsets were requested."""
         self.needs_no_password = False
         """Whether the node needs no password, although one was given for the cluster."""
-        self._endpoint = endpoint
-        self._options = options
-        self._plan = plan
+        self._endpoint, self._options, self._plan = endpoint, options, plan
         self._connection: RedisConnection | None = None
         self._unsupported: set[Command] = set()
         """Commands that the server doesn't support or permit. They aren't sent again."""

@@ -109,6 +109,13 @@ def test_outputs_agree_about_an_unannounced_network_fault(name: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.long
+@pytest.mark.parametrize("number", [20, 22, 28, 30, 33, 38, 39, 43, 44])
+def test_outputs_agree_about_further_faults_during_loss(number: int) -> None:
+    assert not contradictions_in(with_packet_loss(number))
+
+
+@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(16))
 def test_outputs_agree_under_faults_during_unannounced_loss(seed: int) -> None:
     assert not contradictions_in(with_packet_loss(seed), BadSwitchRun)

@@ -276,8 +276,10 @@ def _effect_without_outage(
 ) -> ClientEffect:
     is_impaired = any(side.is_impaired for side in assessment.sides)
     is_new = any(side.is_new_cluster for side in assessment.sides)
-    if (assessment.started_empty or is_new) and not is_impaired and not failures:
+    if (assessment.started_empty or is_new) and not failures:
         text = _writes_succeed_but(assessment, "reads can miss data", scope)
+        if is_impaired:
+            text = "Requests can time out, and reads can miss data"
         return ClientEffect("reads-incomplete", text, shortest="Reads can miss data")
     unseen = sorted_nodes({name for node in assessment.live_nodes for name in node.unseen_members})
     if unseen and not is_impaired and not assessment.is_split:

@@ -11,7 +11,7 @@ from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, info_finding, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
-from cluster.observe.state.nodes.liveness import has_exited
+from cluster.observe.state.nodes.liveness import liveness
 from cluster.observe.state.sides import links_cut_both_ways, links_cut_one_way
 from cluster.observe.view.format import duration, join_spaced, joined, with_verb
 from cluster.observe.view.model import LAB
@@ -83,7 +83,7 @@ def _running_nodes_with_fault(assessment: Assessment, kind: str) -> tuple[NodeId
     view = assessment.view
     subjects = {fault.subject for fault in view.casebook.lives.faults if fault.kind == kind}
     known = subjects.intersection(view.nodes)
-    return sorted_nodes(name for name in known if not has_exited(view, name, assessment.now))
+    return sorted_nodes(name for name in known if liveness(view, name, assessment.now) != "stopped")
 
 
 def _undetected_fault_findings(assessment: Assessment) -> Iterator[Finding]:

@@ -18,6 +18,7 @@ from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.agreement import MemberViews
 from cluster.observe.state.nodes.stability import has_unstable_link
+from cluster.observe.state.sides import last_heal_at
 from cluster.observe.view.format import joined, with_verb
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.wording.commands import gossip_ports_text
@@ -97,7 +98,7 @@ def _is_due_to_fault_or_outage(
     peer = view.nodes.get(problem.peer)
     if peer is None or peer.departed or peer.cannot_respond:
         return True
-    if node.active_faults or peer.active_faults:
+    if node.active_faults or peer.active_faults or _is_left_by_healed_fault(view, node, problem):
         return True
     is_timeout = problem.kind == "udp-blocked" or problem.error in ("timeout", "closed")
     if is_timeout and (reports_stalls(node) or reports_stalls(peer)):
@@ -106,6 +107,14 @@ def _is_due_to_fault_or_outage(
     if problem.kind == "udp-blocked":  # Blocked UDP makes a running peer look dead.
         return state is MemberState.LEFT
     return state is not None and state >= MemberState.DEAD
+
+
+def _is_left_by_healed_fault(view: ClusterView, node: NodeView, problem: PathProblem) -> bool:
+    """Return whether a problem began before a heal, and the node has had no time to see its end."""
+    healed_at = last_heal_at(view, (node.name, problem.peer))
+    since_heal_us = node.reported_at - healed_at
+    patience_us = LASTING_PROBE_PERIODS * timing_of(node).probe_period_us
+    return since_heal_us < min(problem.duration_us, patience_us)
 
 
 def _affected_nodes(paths: list[_ReportedPathProblem]) -> tuple[NodeId, ...]:

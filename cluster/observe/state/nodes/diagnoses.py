@@ -43,6 +43,8 @@ SLOW_FACTOR: Final = 4
 """A delay is slow if it reaches both `SLOW_US` and this multiple of the peers' median. The
 comparison keeps a busy machine, which delays all nodes alike, from making every node slow.
 """
+CATCH_UP_US: Final = 3 * SECOND
+"""Microseconds after a delay for which a node can still have the work that the delay left."""
 RETURNED_EMPTY_US: Final = 3_600_000_000
 """Microseconds after its start for which a node counts as having returned without its data."""
 REPROBE_US: Final = 6 * SECOND
@@ -53,6 +55,21 @@ _DIAGNOSES: Final = IdentityCache[dict[NodeId, Diagnosis]](8)
 def diagnose_nodes(view: ClusterView, now: int) -> dict[NodeId, Diagnosis]:
     """Return each node's condition. An external system has none. Don't modify the cached result."""
     return _DIAGNOSES.get(view, now, lambda: _diagnose_nodes(view, now))
+
+
+def slow_nodes(view: ClusterView, now: int) -> set[NodeId]:
+    """Return the nodes that are measurably slower than their peers, or have or have just had a delay
+    of their own.
+    """
+    slow = {name for name, each in diagnose_nodes(view, now).items() if each in SLOW}
+    lives = view.casebook.lives
+    if lives.injected_network_fault != "delay":
+        slow.update(fault.subject for fault in lives.faults if fault.kind == "delay")
+    for incident in view.incidents:
+        is_recent = not incident.ended or now - incident.ended < CATCH_UP_US
+        if incident.fault == "delay" and not incident.is_network_wide and is_recent:
+            slow.add(incident.subject)
+    return slow
 
 
 def _diagnose_nodes(view: ClusterView, now: int) -> dict[NodeId, Diagnosis]:
