@@ -336,7 +336,9 @@ def culprit_of_network_fault(out: Outputs) -> Contradictions:
         texts[f"the banner of {tab}"] = banner.text.partition(". ")[0]
     for tab, frame in out.tabs.items():
         lines = frame.lines()
-        texts[f"the timeline of {tab}"] = lines[-2] if frame.height > 24 else ""
+        texts[f"the timeline of {tab}"] = (
+            re.sub(r"\w+ joins", "", lines[-2]) if frame.height > 24 else ""
+        )
         borders = re.findall(r"╭[ \d]*(?:Recovery|Stages)[^╮]*", "\n".join(lines))
         countdowns = re.findall(r"(?:Next, in|In) \d.*dead[^│]*", "\n".join(lines))
         texts[f"Recovery on {tab}"] = " ".join(borders + countdowns)
