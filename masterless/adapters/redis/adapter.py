@@ -291,6 +291,11 @@ class RedisAdapter(PollingAdapter[RedisServer]):
             for name, e in failed.items()
             if e.primary and e.error is not None
         }
+        for name, error in errors.items():
+            if error.kind == "not-ready":  # The address would be a second name for the node.
+                errors[name] = PollError(
+                    error.kind, error.detail.replace(failed[name].address, name)
+                )
         for name in self._rows.removed:
             errors[name] = PollError("other", f"{name} was removed from the cluster")
         read = {

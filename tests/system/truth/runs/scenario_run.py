@@ -109,6 +109,12 @@ class ScenarioRun(Run):
                 if self._must_repeat_requests:
                     yield self._observe_next_second(sends_requests=True)
 
+    def scenes_every(self, interval_us: int, count: int) -> Iterator[Scene]:
+        """Yield further scenes after the last step."""
+        for _ in range(count):
+            self._advance(interval_us)
+            yield Observation(self).scene
+
     def _apply_command(self, command: str) -> None:
         action = toggle_if_repeated(parse_fault(command))
         try:
