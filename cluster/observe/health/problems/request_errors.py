@@ -1,6 +1,6 @@
 """Reports why requests fail, from the nodes' counts of error codes.
 
-These findings are notices. `checks.requests` decides whether the failures need an alarm.
+These findings are notices. `requests` decides whether the failures need an alarm.
 """
 
 from __future__ import annotations
