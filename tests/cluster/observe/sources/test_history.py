@@ -254,7 +254,7 @@ async def test_a_detection_that_the_history_lacks_is_not_measured() -> None:
 async def test_the_overview_shows_the_first_step_of_status(fault, size) -> None:
     scene = await attach_after(fault).scene()
     report = build_status(scene.view, scene.now)
-    assert report.advice[0] in status_text(report)
+    assert f"- {report.advice[0]}" in status_text(report)
     rows = screen_text(scene, "overview", *size).splitlines()
     panel = " ".join(row.split("│")[-2] for row in rows if row.count("│") >= 2)
     forms = report.advice[0], *advice_steps(scene.view, scene.now)[0].shorter

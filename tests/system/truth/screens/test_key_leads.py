@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS
-from cluster.observe.health import rooms
 from cluster.observe.health.findings import assess_health
+from cluster.observe.health.problems import rooms
 from cluster.observe.health.problems.rooms import check_rooms
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.view.names import ScreenName
