@@ -376,7 +376,11 @@ if [ "${1:-}" = test ]; then
     esac
     run_tests "$@"
 else
-    if [ "${1:-}" = site ]; then set_up site; else set_up run; fi
+    case "${1:-} ${2:-}" in
+        "site --help" | "site -h") set_up run ;;
+        "site "*) set_up site ;;
+        *) set_up run ;;
+    esac
     [ $# -gt 0 ] || set -- demo
     export MASTERLESS_PROG=./demo.sh
     # Python prints a traceback if Ctrl-C arrives during startup. -S shortens the startup, and

@@ -420,6 +420,8 @@ def test_only_the_site_command_installs_the_generator_of_the_manual(checkout: Ch
     checkout.run("--version")
     assert "zensical==" not in wanted.read_text()
     checkout.run("site", "--help")
+    assert "zensical==" not in wanted.read_text()
+    checkout.run("site", "folder")
     assert "zensical==" in wanted.read_text()
     assert "pytest==" not in wanted.read_text()
 
