@@ -26,6 +26,8 @@ from tui.explain.pictures.model import stage_of
 from tui.explain.stages import recent_incident
 from tui.scene import Scene
 
+_FIRST_REPORT_US: Final = 250_000
+"""Time after the start of a chapter within which the report arrives that its caption describes."""
 HOLD_US: Final = 4 * SECOND
 _OPERATION_US: Final = 5_500_000
 """Time that the caption of the user's own operation needs."""
@@ -127,7 +129,7 @@ def _captioned_at(scene: Scene, chapter: Chapter) -> int:
 
 def _hold_us(scene: Scene, chapter: Chapter) -> int:
     reading_us = chapter_caption(scene.view, chapter.kind, chapter.source).reading_us
-    return cluster_time_us(scene, max(HOLD_US, reading_us))
+    return cluster_time_us(scene, max(HOLD_US, reading_us + _FIRST_REPORT_US))
 
 
 def cluster_time_us(scene: Scene, span_us: int) -> int:

@@ -514,8 +514,8 @@ FAILOVER: Final = Outcome(
         "The small side chose its own master. Split brain: two masters saved writes.",
     ),
     rules=(
-        "The price: a stale read, and a lost write. The heal kept only one master's data, although {at.carts[failover].small.value} was saved too.",
-        "The price: a stale read, and the heal discarded {at.carts[failover].small.value}, although it was saved.",
+        "The price: an outdated read, and a lost write. The heal kept only one master's data, although {at.carts[failover].small.value} was saved too.",
+        "The price: an outdated read, and the heal discarded {at.carts[failover].small.value}, although it was saved.",
     ),
     term="The price",
     has_happened=_is_lost_in_split_brain,
@@ -523,12 +523,12 @@ FAILOVER: Final = Outcome(
 MASTERLESS: Final = Outcome(
     headline="Masterless keeps both writes",
     events=(
-        "Without a master, both sides saved their write, and the heal kept both {at.carts[masterless].large.value} and {at.carts[masterless].small.value}, as siblings.",
+        "Without a master, both sides saved their write, and the heal kept both {at.carts[masterless].large.value} and {at.carts[masterless].small.value}.",
         "Without a master, both sides saved a write, and the heal kept {at.carts[masterless].large.value} and {at.carts[masterless].small.value}.",
     ),
     rules=(
-        "The price: a read was stale, and a client must merge the siblings. If a side had no replica, it couldn't read.",
-        "The price: stale reads and siblings. Without a replica, reads would fail.",
+        "The price: a read was outdated, and a client must merge the values. If a side had no replica, it couldn't read.",
+        "The price: outdated reads, and two values that a client must merge.",
     ),
     term="The price",
     has_happened=_is_kept_as_sibling,
@@ -540,8 +540,8 @@ CHOICE: Final = Outcome(
         "A bank would rather refuse a write. A shop would rather keep every write.",
     ),
     rules=(
-        "CAP theorem: in a split, a design must give up consistency (no stale reads) or availability (both sides answer).",
-        "CAP theorem: in a split, either reads can be stale, or a side must refuse.",
+        "CAP theorem: in a split, a design must give up consistency (no old reads) or availability (both sides answer).",
+        "CAP theorem: in a split, either reads can be outdated, or a side must refuse.",
     ),
     term="CAP theorem",
     has_happened=lambda at: _is_refused(at) and _is_kept_as_sibling(at),
