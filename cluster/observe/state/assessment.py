@@ -13,6 +13,7 @@ Reads and writes are assessed at the default quorums, by the rules of `cluster.p
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import lru_cache
 from typing import Final, Literal, NamedTuple
 
@@ -498,9 +499,11 @@ def _quorum_access(
     """Apply the rules of sloppy quorums.
 
     A write needs any W nodes. A read needs R responses, one of them from a holder. An owner that is
-    still receiving the partition doesn't count, and fallback nodes replace only absent owners.
+    still receiving the partition doesn't count, unless its transfer waits only for an absent node.
+    Fallback nodes replace only absent owners.
     """
     _, read_quorum = write_and_read_quorums(view)
+    stalled = tuple(p for name in nodes for p in _stalled_partitions(view.nodes[name], nodes))
 
     def compute() -> _Access:
         present = {index for index, name in enumerate(ring.members) if name in nodes}
@@ -512,14 +515,30 @@ def _quorum_access(
             if fallbacks and owners_present < len(owners):
                 has_fallback = True
             counted_fallbacks = min(fallbacks, max(0, read_quorum - owners_present))
-            if holders[partition] and len(holders[partition]) + counted_fallbacks >= read_quorum:
+            responses = len(holders[partition]) + counted_fallbacks + stalled.count(partition)
+            if holders[partition] and responses >= read_quorum:
                 readable.add(partition)
         if service != "writes":
             return _Access(frozenset(readable))
         has_fallback = has_fallback and engine_info(view) is None
         return _Access(frozenset(readable), _all_partitions(ring.partitions), has_fallback)
 
-    return _ACCESS.get_for_all((ring, holders), (nodes, read_quorum, service), compute)
+    return _ACCESS.get_for_all((ring, holders), (nodes, read_quorum, service, stalled), compute)
+
+
+def _stalled_partitions(node: NodeView, side: tuple[NodeId, ...]) -> Iterator[int]:
+    """Yield the partitions whose transfer to a node waits, and has an owner outside the side."""
+    rings = [ring for ring in (node.ring, node.previous_ring) if ring is not None]
+    for partition in node.filling_partitions if node.transfers else ():
+        row = node.transfers.get(partition)
+        owners = {
+            ring.members[index]
+            for ring in rings
+            if partition < len(ring.owners)
+            for index in ring.owners[partition]
+        }
+        if row is not None and row.state == "waiting" and not owners.issubset(side):
+            yield partition
 
 
 def _master_access(
