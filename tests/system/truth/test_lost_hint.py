@@ -45,7 +45,7 @@ async def test_experiment_draws_true_pictures_and_loses_no_write(seed) -> None:
         stop = drawn_stop(run.guided_scene)
         assert not list(run.mark_faults(stop))
         kinds.append({mark.meaning.kind for mark in marks_of(stop.rows)})
-    assert kinds[0] >= {"request", "hint lost", "running"}
+    assert kinds[0] >= {"fallback", "hint lost", "running"}
     assert "outdated reply" in kinds[1]
     assert [each.code for each in drawn_stop(run.scene, rows=5).repairs] == ["anti-entropy"]
     assert [each.code for each in run.walk()["trees clean"].repairs] == ["anti-entropy"]

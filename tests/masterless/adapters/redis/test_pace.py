@@ -35,7 +35,8 @@ async def test_thousand_nodes_get_the_right_verdict_from_few_views(fault: str) -
         elif fault == "killed":
             await cluster.servers[900].stop()
         view, at, *_ = await read_cluster(f"redis://127.0.0.1:{cluster.ports[-1]}", max_wait_s=0)
-    assert (build_status(view, at).fine, len(view.nodes)) == (not fault, 1_000)
+    report = build_status(view, at)  # A sample leaves even a healthy cluster unverified.
+    assert (report.fine, bool(report.reasons), len(view.nodes)) == (False, bool(fault), 1_000)
     assert view.adapter_findings[0].nodes == ((f"r{cluster.ports[900]}",) if fault else ())
     assert view.adapter_findings[-1].subcode == "large-cluster"
     assert cluster.commands["CLUSTER NODES"] == 16

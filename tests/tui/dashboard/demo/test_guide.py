@@ -192,7 +192,7 @@ async def test_alarm_that_the_experiment_does_not_explain_has_the_whole_verdict(
 
 @pytest.mark.long
 @pytest.mark.parametrize("size", SIZES)
-async def test_failed_requests_stay_counted_at_the_result(size) -> None:
+async def test_failed_requests_are_counted_until_the_fault_ends(size) -> None:
     run = ReaderRun(size, operations_per_s=0)
     run.choose("fork")
     await run.obey(until="on one side")
@@ -200,11 +200,12 @@ async def test_failed_requests_stay_counted_at_the_result(size) -> None:
     responses = []
     for _ in range(3):  # The side of n5 has only two nodes.
         run.world.ask("n5", GetRequest(b"cart", r=3), responses.append)
-    await run.obey(until="see what a client reads")
+    await run.obey(until="heal the split")
     await run.wait(20)
     assert sum(not isinstance(each, ReadResponse) for each in responses) == 3
-    assert "HEALTHY" in run.text
-    assert "3 reads by other clients failed" in run.strip or "3 reads failed" in run.strip
+    assert re.search("3 reads (by other clients )?failed", run.strip)
+    await run.obey(until="see what a client reads")
+    assert "failed" not in run.strip
 
 
 async def test_failed_write_is_not_called_a_read() -> None:
@@ -250,7 +251,8 @@ async def test_summary_has_only_the_experiments_that_reached_their_result(size) 
     run.choose("compare")
     await run.obey(until="for the summary")
     await run.click()
-    assert run.narration.summary == (("a node misses a write", "Hinted handoff"),)
+    terms = [term for _, term in run.narration.summary]
+    assert terms == ["Failure detection", "Sloppy quorum", "Hinted handoff", "CAP theorem"]
     assert "Hinted handoff" in run.text
     scene = replace(run.scene, tutorial=True, offers_talk=True)
     offer = "".join(run.dashboard.frame(scene, *size).lines())

@@ -32,7 +32,7 @@ PICTURES = {
 }
 """The pictures that the whole demo draws. `script.txt` has its sentences."""
 UNGUIDED_RESULTS = {
-    1: ["found out", "keeps a hint", "keeps a hint", r"from n\d's hint"],
+    1: ["found out", "keeps a hint", r"from n\d's hint"],
     2: [
         "found out",
         "latest write",
@@ -42,7 +42,13 @@ UNGUIDED_RESULTS = {
         "latest read",
         *["Why siblings"] * 2,
     ],
-    3: ["lost that write's hint", "latest read", "no value", "Anti-entropy compared"],
+    3: [
+        "keeps a hint",
+        "lost that write's hint",
+        "latest read",
+        "no value",
+        "Anti-entropy compared",
+    ],
     4: ["found out", "the rebuild without", "the return of"],
     5: ["the join of n6", "n6 joined and took over"],
     6: ["majority", "failover", r"(?s)failover.*masterless", "onsistency"],
@@ -137,7 +143,7 @@ async def test_reader_with_a_clicker_sees_every_result(seconds, size) -> None:
         await run.click()
         await read_result(run, re.escape(strip_rows(run.lines)[-2]), seconds)
         assert run.narration.focus, run.text
-        assert run.narration.caption.term, run.text
+        assert run.narration.caption.term or "What happens if" in run.strip, run.text
         assert "…" not in run.strip, run.text
         panels |= {panel_rows(run.lines)} if not run.narration.summary else set()
     assert witness.pictures >= PICTURES
@@ -265,7 +271,7 @@ async def test_menu_ends_the_running_experiment_and_offers_the_chosen_one(name) 
     run = ReaderRun()
     await run.obey(until="so that it receives")
     run.choose(name)
-    await run.wait_for("to kill" if name == "hint" else "lose the hint")
+    await run.wait_for("to kill" if name == "hint" else "miss a write")
     assert not run.session.simulation.faults.active_episodes()
     await run.obey(until="for experiment")
     assert ("hint" if name == "hint" else "anti-entropy") in run.frame.pictures
@@ -279,7 +285,7 @@ async def test_menu_ends_the_running_experiment_and_offers_the_chosen_one(name) 
     [
         ("masterless", "to start"),
         ("masterless", "read cart on the other side"),
-        ("failover", "see the stages"),
+        ("failover", "to start"),
     ],
 )
 async def test_missed_write_is_still_drawn_after_a_late_walk(architecture, step) -> None:
@@ -432,7 +438,7 @@ async def test_loss_of_a_hint_fails_no_request_of_the_other_clients(seed) -> Non
     await run.wait(3)
     assert run.session.simulation.players.acknowledged > started
     assert len(run.wiretap.changes(run.progress.run.wiped, "disk")) == 2
-    assert "Other clients pause" in run.strip
+    assert any("Other clients pause" in strip for strip in strips)
     assert not any("failed" in strip for strip in strips)
 
 

@@ -37,7 +37,7 @@ def test_only_partitions_without_a_full_disk_are_green(scenario, full, role) -> 
 @pytest.mark.slow
 @pytest.mark.long
 def test_a_returned_node_is_green_only_after_it_has_received_its_hints() -> None:
-    cluster = SimulatedCluster(answers_per_s=40).run("kill n3", 3, "slow n3 150ms", "start n3")
+    cluster = SimulatedCluster(answers_per_s=40).run("slow n3 150ms", "kill n3", 3, "start n3")
     has_waited = False
     for _ in range(80):
         cluster.advance(50_000)
