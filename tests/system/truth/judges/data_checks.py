@@ -210,7 +210,7 @@ def sides(run: ScenarioRun, seen: Observation) -> Faults:
             yield f"the side {side.nodes} doesn't exist"
             continue
         may_fail = can_time_out(run, side.nodes) and _WARNS_OF_FAILURES.search(screen)
-        read = requests.read - side.readable
+        read = requests.read - side.readable - run.partly_received(side.nodes)
         if _WARNS_OF_MISSING_DATA.search(screen):
             read = {p for p in read if not run.was_owned_by_absent_node(p, side.nodes)}
         for verb, failed, unexpected in (

@@ -206,6 +206,12 @@ class ScenarioRun(Run):
         rings = (node.ring for truth in self.truths for node in truth.running.values())
         return any(not absent.isdisjoint(ring.owners[partition]) for ring in rings)
 
+    def partly_received(self, side: Collection[NodeId]) -> set[int]:
+        """Return the partitions whose transfer to a node waits, and has fetched only some sources."""
+        nodes = (self.world.host(name).node for name in side)
+        rows = (row for node in nodes if node is not None for row in node.transfers.status_rows())
+        return {row.partition for row in rows if row.state == "waiting"}
+
     def _are_faults_detected(self) -> bool:
         """Return whether each node considers exactly the nodes of its side alive. Until then,
         requests wait for timeouts.
