@@ -28,9 +28,11 @@ from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 from msgspec import Struct
 
 from cluster.client.network.connection_log import ConnectionLog, log_connections
+from cluster.client.network.connections import open_socket
 from cluster.client.network.routing import canonical_host
 from cluster.observe.polling.errors import PollError
 from cluster.observe.polling.latency import RESPONSE_TIMES_MAX
+from cluster.runtime.network.addresses import split_host_port
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import Address
 
@@ -312,7 +314,7 @@ class Poller(Generic[Reply]):
         if _now_s() < self._fast_until:
             endpoint._backoff = min(endpoint._backoff, 1.0)
         delay_s = min(self.schedule.retry_s * endpoint._backoff, self.schedule.retry_max_s)
-        may_retry = endpoint.error.retry or endpoint._client is None
+        may_retry = endpoint.error.retry or endpoint._client is None or _is_locked_out(endpoint)
         return may_retry and _now_s() >= endpoint._failed_at + delay_s
 
     def _select_slow_poll_endpoints(self) -> list[Endpoint[Reply]]:
@@ -384,6 +386,8 @@ class Poller(Generic[Reply]):
     async def _fetch(self, endpoint: Endpoint[Reply]) -> Reply | PollError:
         schedule = self.schedule
         async with self._slots:
+            if endpoint.error is not None and _is_locked_out(endpoint):
+                return await self._check_port(endpoint) or endpoint.error
             client = endpoint._client = endpoint._client or self._plugin.connect(endpoint)
             started_at = endpoint._started_at = _now_s()
             timeout_s = self._time_limit_s(endpoint, schedule.timeout_s)
@@ -408,6 +412,19 @@ class Poller(Generic[Reply]):
             if not endpoint.primary:
                 await client.close()
             return reply
+
+    async def _check_port(self, endpoint: Endpoint[Reply]) -> PollError | None:
+        """Return the error of a connection without a login, which shows that a node has stopped."""
+        address = split_host_port(endpoint.address)
+        assert address is not None
+        try:
+            async with asyncio.timeout(self.schedule.timeout_s):
+                (await open_socket(*address)).close()
+        except ConnectionRefusedError as error:
+            return self._plugin.classify(endpoint, error)
+        except OSError:
+            pass  # Any other error could end, and the rejected login would then be repeated.
+        return None
 
     def _time_limit_s(self, endpoint: Endpoint[Reply], default_s: float) -> float:
         was_late = _now_s() - endpoint._late_at < LATE_MEMORY_S
@@ -574,6 +591,13 @@ def _now_s() -> float:
 def _canonical(address: Address) -> tuple[str, str]:
     host, _, port = address.rpartition(":")
     return canonical_host(host.strip("[]")), port
+
+
+def _is_locked_out(endpoint: Endpoint[Reply]) -> bool:
+    """Return whether a node that used to respond has rejected a login, which must not be repeated."""
+    error = endpoint.error
+    is_rejected = error is not None and error.kind == "auth" and not error.retry
+    return is_rejected and endpoint.reply is not None and endpoint._client is not None
 
 
 def _has_left_or_moved(

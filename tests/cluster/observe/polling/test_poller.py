@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import wraps
 from typing import Any
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
@@ -125,6 +126,23 @@ async def test_rejected_password_is_never_retried() -> None:
     polls = await cluster.run(60)
     assert Counter(name for _, name in cluster.requests)["n1"] == 1
     assert (polls[-1].failures, subcodes(polls[-1])) == ({"n1": "auth"}, ["auth"])
+
+
+CONNECT = AsyncMock(return_value=Mock())
+
+
+@in_virtual_time
+@patch("cluster.observe.polling.poller.open_socket", CONNECT)
+async def test_stop_is_noticed_after_a_rejected_login() -> None:
+    cluster = Cluster(3)
+    await cluster.run(1)
+    cluster.errors["n1"] = PollError("auth", "rejected")
+    await cluster.run(2)
+    cluster.requests.clear()
+    assert (await cluster.run(20))[-1].failures == {"n1": "auth"}
+    assert "n1" not in {name for _, name in cluster.requests}
+    cluster.errors["n1"], CONNECT.side_effect = REFUSED, ConnectionRefusedError()
+    assert (await cluster.run(5))[-1].failures == {"n1": "refused"}
 
 
 @in_virtual_time
