@@ -499,7 +499,8 @@ class EtcdMember:
 
     @property
     def quota_bytes(self) -> int:
-        return self.status.db_size_quota or int(self.metrics.figures.get(QUOTA_FIGURE, 0))
+        """The quota, or 0 if it is unknown or disabled. A negative setting disables it."""
+        return max(0, self.status.db_size_quota or int(self.metrics.figures.get(QUOTA_FIGURE, 0)))
 
     @property
     def is_fully_compacted(self) -> bool:

@@ -40,8 +40,8 @@ def check_settings(
             name: value for name in compared if (value := values.get(name)) is not None
         }
     for difference in find_differences(settings):
-        name = difference.name
-        step = f"set the same {name} on all nodes, with CONFIG SET and in each configuration file"
+        name, usual = difference.name, next(iter(difference.nodes_by_value))
+        step = f"set {name} to {usual} on all nodes, with CONFIG SET and in each configuration file"
         if name == MODULES:
             step = "give all nodes the same loadmodule lines"
         yield Finding(

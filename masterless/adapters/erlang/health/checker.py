@@ -145,7 +145,6 @@ class ErlangHealthChecker:
             *_find_missing_applications(others),
             *_find_mailbox_backlogs(without_victims),
             *find_resources_near_limit(states),
-            *settings,
             *drops,
             *health_links.find_incompatible_nodes(states),
             *health_links.find_isolated_nodes(others),
@@ -161,6 +160,7 @@ class ErlangHealthChecker:
         findings, unsettled = self._tracker.update(
             (
                 *erlang_mnesia.find_blocking_locks(others, stuck),
+                *map(CandidateFinding, settings),
                 # The holder of a lock waits for every connected node, so it can be a mere victim.
                 *find_stuck_locks({} if stuck or may_be_lagging else without_victims),
                 *(

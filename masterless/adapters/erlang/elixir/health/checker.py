@@ -46,7 +46,7 @@ class ApplicationHealthChecker:
     def __init__(self) -> None:
         self._tracker = FindingDebouncer()
         self._copies = StalePresenceDetector()
-        self._services = ServiceTracker()
+        self._services = ServiceTracker(CONVERGES_US)
         self._duplicated_since: dict[tuple[str, str], int] = {}
 
     @property
@@ -75,7 +75,7 @@ class ApplicationHealthChecker:
         stale = self._copies.find_stale_copies(presences, connected_pairs(steady, presences))
         groups = (
             (find_hung_processes(steady), 0),
-            (self._services.check(states), CONVERGES_US),
+            (self._services.check(states, now), CONVERGES_US),
             (find_horde_problems(steady, states.keys(), reported_nodes), CONVERGES_US),
             (duplicate_name_findings(steady, lasting), 0),
             (find_pubsub_problems(steady), CONVERGES_US),

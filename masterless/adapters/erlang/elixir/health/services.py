@@ -3,6 +3,8 @@
 One poll can't show whether a node should run a service, because nodes can have different roles. A
 watcher knows that it should if it has seen the service there. A node that has restarted might run
 another release, so its earlier services aren't expected. A stopped application has its own finding.
+A service that stops on all nodes at once was removed on purpose. However, a failure that has been
+reported on one node doesn't end by spreading to the others.
 """
 
 from __future__ import annotations
@@ -10,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from cluster.config import TimeUs
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.view.format import joined
@@ -53,10 +56,12 @@ def _running_services(state: ApplicationState) -> Iterator[_Service]:
 class ServiceTracker:
     """A tracker that remembers the shared services of each node."""
 
-    def __init__(self) -> None:
+    def __init__(self, confirmation_us: int) -> None:
+        self._confirmation_us = confirmation_us
         self._runs: dict[NodeId, _NodeRun] = {}
+        self._lost_since: dict[_Service, TimeUs] = {}
 
-    def check(self, states: AppStates) -> list[SubjectAndFinding]:
+    def check(self, states: AppStates, now: TimeUs) -> list[SubjectAndFinding]:
         """Record the services of one poll. Return a finding for each node that has lost some."""
         self._runs = {node: run for node, run in self._runs.items() if node in states}
         running = {node: set(_running_services(state)) for node, state in states.items()}
@@ -73,8 +78,12 @@ class ServiceTracker:
             for service, applications in sorted(run.services.items()):
                 is_gone = service.process not in state.registered
                 is_shared = any(service in running[peer] for peer in peers)
-                if is_gone and is_shared and applications <= state.applications:
+                has_failed = now - self._lost_since.get(service, now) >= self._confirmation_us
+                if is_gone and not has_failed and not any(service in e for e in running.values()):
+                    del run.services[service]
+                elif is_gone and (is_shared or has_failed) and applications <= state.applications:
                     lost.append((node, service))
+        self._lost_since = {service: self._lost_since.get(service, now) for _, service in lost}
         return [(node, _finding(node, services)) for node, services in group_pairs(lost).items()]
 
 
@@ -84,7 +93,7 @@ def _finding(node: NodeId, services: list[_Service]) -> Finding:
     return Finding(
         "application-stopped",
         f"The {labels} {verb} stopped on {node}",
-        f"its peers still run {pronoun}, but without that node",
+        "the node no longer takes part",
         (node,),
         next_step=f"find the crash in the log, and then start {pronoun} again",
         short=f"`{services[0].name}` has stopped on {node}",

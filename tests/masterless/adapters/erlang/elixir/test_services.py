@@ -48,6 +48,7 @@ CHAT = running("chat")
 HARMLESS = {
     "never ran there": [(CHAT, WITHOUT)],
     "stopped everywhere": [(CHAT, CHAT), (WITHOUT, WITHOUT)],
+    "started again on one node": [(CHAT, CHAT), (WITHOUT, WITHOUT), (CHAT, WITHOUT)],
     "restart": [(CHAT, CHAT), (CHAT, WITHOUT._replace(creation=2))],
     "not read yet": [(CHAT, CHAT), (CHAT, WITHOUT._replace(registered=frozenset()))],
     "shutdown": [(CHAT, CHAT), (CHAT, WITHOUT._replace(is_changing=True))],
@@ -62,6 +63,11 @@ HARMLESS = {
 @pytest.mark.parametrize("case", HARMLESS)
 def test_absence_with_another_explanation_is_not_reported(case):
     assert findings_after(*HARMLESS[case]) == []
+
+
+def test_failure_that_spreads_stays_reported():
+    findings = findings_after((CHAT, CHAT), (CHAT, WITHOUT), (CHAT, WITHOUT), (WITHOUT, WITHOUT))
+    assert {nodes for _, nodes in findings} == {(A,), (B,)}
 
 
 @pytest.mark.real
