@@ -29,6 +29,7 @@ _DETAIL_KINDS: Final = frozenset(
     {
         *("window.close", "window.try", "proc.state", "probe", "confirmed", "suspect"),
         *("hints.stored", "hints.delivered", "aae.repair", "rr.repair", "slots", "follows"),
+        *("member.flap", "health.change", "sibling.create", "suspect.refute"),
     }
 )
 """The kinds of the events that are omitted while the verdict describes a fault."""

@@ -210,7 +210,7 @@ def inspect_command(args: argparse.Namespace) -> ExitStatus:
         return run_async(
             print_cluster_events(
                 args.address,
-                make_line_printer(log),
+                make_line_printer(None),
                 demo,
                 log,
                 duration_s=duration_s,
