@@ -568,9 +568,17 @@ def _finished_incident_finding(
     )
 
 
+_FALSE_ALARM_EVENTS: Final = {
+    "pause": "was paused",
+    "isolate": "was isolated",
+    "delay": "was slow",
+    "loss": "lost packets",
+}
+
+
 def _false_alarm_finding(view: ClusterView, incident: Incident) -> Finding:
     name = incident.subject
-    event = {"pause": "was paused", "isolate": "was isolated"}.get(incident.fault, "was silent")
+    event = _FALSE_ALARM_EVENTS.get(incident.fault, "was silent")
     took = time_since_failure(incident, incident.stage("back").ended or incident.ended)
     if incident.stage("suspected").began:
         label, subcode, detail = "False alarm", "refuted", "but was not declared dead"

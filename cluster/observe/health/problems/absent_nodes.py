@@ -22,7 +22,7 @@ from cluster.observe.state.masters import fixed_master
 from cluster.observe.state.nodes.agreement import (
     member_agreement,
 )
-from cluster.observe.state.nodes.diagnoses import ABSENT
+from cluster.observe.state.nodes.diagnoses import ABSENT, slow_nodes
 from cluster.observe.state.nodes.liveness import has_exited, liveness
 from cluster.observe.state.nodes.node_states import NodeState, node_state, node_states
 from cluster.observe.state.nodes.removal import will_be_removed
@@ -143,6 +143,9 @@ def unhealthy_nodes_by_state(view: ClusterView, now: int) -> dict[str, list[Node
             continue
         if state.word in ("silent", "dead") and name in explained:
             continue
+        accusers = membership.suspicions.get(name)
+        if state.word == "suspect" and accusers and slow_nodes(view, now).issuperset(accusers):
+            continue  # A slow node misses the replies of healthy peers.
         by_state.setdefault("cut-off" if state.cut_off else state.word, []).append(name)
     return by_state
 
@@ -353,7 +356,8 @@ def _replacement_advice(
 ) -> Iterator[AdviceStep]:
     forget = _forget_advice(assessment, sorted_nodes(lost))
     if can_restart:
-        step = "If a node has lost its disk, start it with an empty data directory."
+        subject = lost[0] if len(lost) == 1 else "a node"
+        step = f"If {subject} has lost its disk, start it with an empty data directory."
         yield AdviceStep(
             f"{step} {_empty_start_warning(assessment, lost)}".strip(), applies_now=False
         )
@@ -413,8 +417,8 @@ def _forget_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep
         text += " Without `forget`, no node rebuilds the missing replicas."
     if address == PLACEHOLDER and assessment.view.access != "indirect":
         text += (
-            f" Replace {PLACEHOLDER} with the HTTP address of a node that will stay. Most members "
-            "didn't respond, so first make sure that they aren't serving clients behind a network split."
+            f" Replace {PLACEHOLDER} with the HTTP address of a node that will stay. At least half of the "
+            "members didn't respond, so first make sure that they aren't serving clients behind a network split."
         )
     return step._replace(text=text, shorter=shorter)
 

@@ -309,7 +309,19 @@ def _effect_without_outage(
         return ClientEffect("served", _sides_accept_writes(assessment))
     others = singular_or_plural(assessment.membership.observers, "node serves", "nodes serve")
     shortest = f"The other {others} clients" if scope else ""
-    return ClientEffect("served", f"Clients can read and write{scope}", shortest=shortest)
+    text = short = f"Clients can read and write{scope}"
+    if _cannot_prove_absence(assessment):
+        text += ", but some reads of missing keys fail"
+        short = f"Clients can write and read existing keys{scope}"
+    return ClientEffect("served", text, short, shortest=shortest)
+
+
+def _cannot_prove_absence(assessment: Assessment) -> bool:
+    """Return whether a partition has too few complete replicas to report that a key is missing."""
+    if assessment.architecture != "masterless" or assessment.ring is None:
+        return False
+    owners = min(assessment.ring.replicas, len(assessment.ring.members))
+    return min(assessment.replicas) <= owners - assessment.write_quorum
 
 
 def _failures_of_split(assessment: Assessment) -> str:

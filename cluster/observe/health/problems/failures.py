@@ -13,6 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.log import open_network_incident
+from cluster.analysis.incidents.member_views import IMPAIRING
 from cluster.analysis.incidents.model import Incident
 from cluster.observe.health.absences import absences_text, down_or_unreachable
 from cluster.observe.health.incidents import has_failed_again, incident_findings
@@ -142,6 +143,7 @@ def _incidents_to_report(assessment: Assessment) -> Sequence[Incident]:
         return []  # Each side has its own opinion, so only the members' states are reported.
     accounts = incident_accounts(assessment.view, assessment.now)
     if ongoing := [each for each in accounts if not each.record.ended and each.subjects]:
+        ongoing = [each for each in ongoing if not _is_only_impaired(assessment, each)]
         # A node's own failure comes before a split that is healed.
         return [incident for incident in ongoing if not incident.sides] or ongoing[-1:]
     last = max(reversed(accounts), key=lambda each: each.record.ended, default=None)
@@ -152,6 +154,13 @@ def _incidents_to_report(assessment: Assessment) -> Sequence[Incident]:
     if unresolved := unresolved_incidents(assessment.view, assessment.now):
         return [last] if last in unresolved else []  # The cluster hasn't recovered.
     return [_choose_incident_to_report(accounts, last)]
+
+
+def _is_only_impaired(assessment: Assessment, incident: Incident) -> bool:
+    """Return whether a node keeps running with a delay or a loss, which `check_links` reports."""
+    is_running = incident.subject in assessment.membership.observers
+    is_over = incident.stage("dead").began or incident.stage("back").began
+    return incident.fault in IMPAIRING and is_running and not is_over
 
 
 def _has_just_recovered(assessment: Assessment, incident: Incident) -> bool:

@@ -25,6 +25,7 @@ from cluster.analysis.incidents.sides import SILENCE_US
 from cluster.config import MS, SECOND
 from cluster.observe.state.data.coverage import has_left
 from cluster.observe.state.nodes.agreement import member_agreement
+from cluster.observe.state.sides import last_heal_at
 from cluster.observe.state.system import is_inspected
 from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
@@ -103,15 +104,18 @@ def recent_periods(view: ClusterView, now: int) -> tuple[Instability, ...]:
         known = [e for e in lapses_of(view.casebook.lives) if view.nodes.keys() >= set(e.nodes)]
         periods = unstable_periods(view, known)
         recent = (each for each in periods if each.last_at > now - MENTION_US)
-        return tuple(_ended_by_leave(view, now, each) for each in recent)
+        return tuple(_ended_early(view, now, each) for each in recent)
 
     return _RESULTS.get(view, now, find)
 
 
-def _ended_by_leave(view: ClusterView, now: int, period: Instability) -> Instability:
-    """End a period early if all its nodes have left, because no further lapse can follow."""
+def _ended_early(view: ClusterView, now: int, period: Instability) -> Instability:
+    """End a period if all its nodes have left, or if its lapses stopped with an injected fault."""
     membership = member_agreement(view, now)
-    if period.nodes and all(has_left(view.nodes[name], membership) for name in period.nodes):
+    have_left = period.nodes and all(has_left(view.nodes[n], membership) for n in period.nodes)
+    healed_at = last_heal_at(view, period.nodes or view.nodes)
+    is_healed = period.kind not in ("crashes", "pauses") and period.last_at < healed_at + SLACK_US
+    if have_left or is_healed:
         return period._replace(held_until=min(period.held_until, now))
     return period
 

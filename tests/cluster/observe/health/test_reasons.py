@@ -246,8 +246,8 @@ def test_advice_to_start_empty_predicts_the_reads_that_fail(killed: list[str]) -
     view = inspected(world)
     forecast = " ".join(event.text for event in upcoming_events(Scene(view, world.now)))
     report = build_status(view, world.now)
-    for text in (forecast, report.reasons):
-        assert ("for n5 to return" in str(text)) == bool(failed)
+    assert ("for n5 to return" in forecast) == bool(failed)
+    assert bool(re.search("missing keys fail|existing keys", report.verdict)) == bool(failed)
 
 
 @pytest.mark.slow
