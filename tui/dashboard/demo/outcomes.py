@@ -515,7 +515,7 @@ FAILOVER: Final = Outcome(
     ),
     rules=(
         "The price: an outdated read, and a lost write. The heal kept only one master's data, although {at.carts[failover].small.value} was saved too.",
-        "The price: an outdated read, and the heal discarded {at.carts[failover].small.value}, although it was saved.",
+        "The price: an old read, and the heal discarded {at.carts[failover].small.value}, although it was saved.",
     ),
     term="The price",
     has_happened=_is_lost_in_split_brain,
@@ -541,7 +541,7 @@ CHOICE: Final = Outcome(
     ),
     rules=(
         "CAP theorem: in a split, a design must give up consistency (no old reads) or availability (both sides answer).",
-        "CAP theorem: in a split, either reads can be outdated, or a side must refuse.",
+        "CAP theorem: in a split, either reads can be old, or a side must refuse.",
     ),
     term="CAP theorem",
     has_happened=lambda at: _is_refused(at) and _is_kept_as_sibling(at),

@@ -98,7 +98,7 @@ def test_split_groups_the_columns_on_both_sides_of_one_wall(size) -> None:
 
 @pytest.mark.parametrize("size", SIZES[:2])
 def test_failed_selected_and_involved_nodes_have_columns_in_a_large_cluster(size) -> None:
-    scene = replace(after("kill n11", 4, nodes=12), selected=NodeId("n12"))
+    scene = replace(after("kill n11", 5, nodes=12), selected=NodeId("n12"))
     drawn = cards(paint(scene, *size))
     holders = {copy.node for copy in followed_copies(scene).nodes.values() if copy.is_newest}
     assert {"n11", "n12", *holders} <= drawn.keys()
