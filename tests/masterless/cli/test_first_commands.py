@@ -74,9 +74,9 @@ def test_delete_removes_what_it_has_read_and_nothing_else(
     def kv(words: str) -> Outcome:
         return run(f"kv {words} --at {up.at}")
 
-    for words in ("put cart a", "put cart b", "update visits --type counter --add 1"):
+    for words in ("put cart a", "put cart b --no-replace", "update visits --type counter --add 1"):
         assert kv(words).status == 0
-    assert kv("delete cart --context ''").status == 0
+    assert kv("delete cart --context ''").status == 1
     assert len(json.loads(kv("get cart").out)["siblings"]) >= 2
     for key in ("cart", "visits", "never-written"):
         assert (kv(f"delete {key}").status, kv(f"get {key}").status) == (0, 1)
@@ -92,7 +92,7 @@ def test_delete_removes_what_it_has_read_and_nothing_else(
     kv("put race old")
     monkeypatch.setattr(Transport, "send", write_before_the_deletion)
     deletion = kv("delete race")
-    assert (deletion.status, "kv get race" in deletion.err) == (0, True)
+    assert (deletion.status, "kv get race" in deletion.err) == (1, True)
     with masterless.Client(up.at) as client:
         assert list(client.get("race").values) == [b"concurrent"]
 

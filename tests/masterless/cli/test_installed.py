@@ -376,7 +376,7 @@ def test_installed_package_does_not_silently_hide_a_programs_module(
     name = Path(own_file).parts[0]
     (tmp_path / own_file).parent.mkdir(exist_ok=True)
     (tmp_path / own_file).touch()
-    lines = ["from masterless import ClusterView", f"import {name.removesuffix('.py')}"]
+    lines = ["from masterless import inspect", f"import {name.removesuffix('.py')}"]
     command = [installed / "python", "-c", "\n".join(reversed(lines) if own_first else lines)]
     ran = subprocess.run(
         command, cwd=tmp_path, env=users_environment(), capture_output=True, text=True, check=False

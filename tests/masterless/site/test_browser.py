@@ -93,6 +93,7 @@ ACTIONS_ARE_IN_VIEW = """[...document.querySelectorAll('#actions button')].every
 SHARED_WITH_THE_TERMINAL = {
     "cluster/runtime/http_api/http_client.py",
     "cluster/lab/fork_server.py",
+    "masterless/__init__.py",
     "masterless/cli/commands/learn.py",
     "talk/stage/beam/processes.py",
     "tui/app.py",

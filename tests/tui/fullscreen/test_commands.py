@@ -35,7 +35,7 @@ COMMANDS = (
 def arguments(command: str, tmp_path: Path) -> Iterator[list[str]]:
     if command == "presenter":
         with open_terminal(*MASTERLESS, "talk", "--recorded", "--notes", "0") as stage:
-            yield ["talk", "--notes", *re.findall(r"http://\S+", stage.see("Enter"))]
+            yield ["talk", "--notes", "-", *re.findall(r"http://\S+", stage.see("Enter"))]
     elif command == "inspect":
         with LocalCluster(1) as cluster:
             yield ["inspect", cluster.addresses[0]]
@@ -58,7 +58,11 @@ def children_of(terminal: Terminal) -> set[int]:
 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_command_survives_input_redraws_and_exits_with_its_terminal(arguments: list[str]) -> None:
+    url = arguments.pop() if "--notes" in arguments else ""
     with open_terminal(*MASTERLESS, *arguments, job_control=True) as terminal:
+        if url:
+            terminal.see("URL")
+            terminal.type(f"{url}\n".encode())
         terminal.see_whole_screen()
         terminal.type(b":\xfc\xff" + CTRL_Z)  # The colon opens the dashboard's prompt.
         terminal.see_whole_screen()

@@ -301,8 +301,8 @@ async def test_real_node_receives_only_allowed_calls(tmp_path: Path) -> None:
             assert len(calls) == output.count("asked")
         await source.close()
         for module, function, given in calls:
-            if function in ("expr", "is_regular", "select"):
-                continue  # The trace doesn't record the arguments of these functions.
+            if function in ("expr", "is_regular", "select") or "no_atom" in given:
+                continue  # The trace records only the arguments that are atoms.
             arguments = tuple(map(Atom, given.split(","))) if given else ()
             assert is_call_allowed(RemoteCall(module, function, arguments)), (
                 module,

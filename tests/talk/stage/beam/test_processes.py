@@ -110,11 +110,11 @@ async def test_audit_finds_every_answer_after_a_kill_and_during_a_netsplit() -> 
 
 PLAYER = """
 import asyncio
-from talk.stage.beam import BeamCluster
+from talk.stage.beam.cluster import BeamCluster
 
 async def main():
     cluster = BeamCluster()
-    await cluster.perform(("pause", "n2"))
+    await cluster.run_command(("pause", "n2"))
     pids = [node.process.pid for node in cluster._nodes._lab.nodes.all()]
     print(cluster._nodes._process.pid, *pids, flush=True)
     await asyncio.sleep(600)
