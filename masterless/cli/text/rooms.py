@@ -191,7 +191,7 @@ def _format_summary(
     failed: list[str],
     blocked: list[str],
 ) -> str:
-    node_names = {row.node for row in listing.rooms if row.behaviour and row.state != "failed"}
+    node_names = {row.node for row in listing.rooms if row.behaviour}
     no_rooms = "No rooms found" if listing.silent or listing.unasked else "No rooms are open"
     summary = counted(room_count, "room") if room_count else no_rooms
     if node_names:
@@ -244,8 +244,12 @@ def _describe_missing_nodes(listing: RoomListJson) -> list[str]:
 
 
 def _format_room_names_with_verb(names: list[str], singular: str, plural: str) -> str:
-    subject = " ".join(names) if len(names) <= LISTED_ROOMS_MAX else f"{len(names):,} rooms"
-    return f"{subject} {singular if len(names) == 1 else plural}"
+    *others, last = dict.fromkeys(names)
+    if not others:
+        return f"{last} {singular}"
+    if len(others) >= LISTED_ROOMS_MAX:
+        return f"{len(others) + 1:,} rooms {plural}"
+    return f"{', '.join(others)} and {last} {plural}"
 
 
 def rooms_text(report: RoomsReport) -> list[str]:

@@ -88,6 +88,12 @@ def test_gauge_and_status_report_the_same_problem(code):
         assert knows_of_alarm(snapshots[0].payload) == any(each.alarm for each in findings)
 
 
+def test_room_that_several_nodes_report_counts_once():
+    view = fold(ClusterView(), snapshots_with(REPORTS["room-diverged"]))
+    (alarm,) = assess_health(view, view.at).alarms
+    assert alarm.impact.startswith("Room `r` has diverged")
+
+
 def test_wait_to_rejoin_is_an_alarm_of_the_gauge():
     (snapshot, *_) = snapshots_with({"rejoin_wait": "it is waiting for n2"})
     assert knows_of_alarm(snapshot.payload)

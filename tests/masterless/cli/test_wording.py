@@ -156,11 +156,19 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     ),
     "rooms-one-failed": (
         lambda: rooms_text(rooms_report(place("a"), place("b", N2, "failed"))),
-        ["2 rooms on 1 node, b was stopped after too many crashes."],
+        ["2 rooms on 2 nodes, b was stopped after too many crashes."],
+    ),
+    "rooms-two-failed": (
+        lambda: rooms_text(
+            rooms_report(
+                place("a", N1, "failed"), place("a", N2, "failed"), place("b", N2, "failed")
+            )
+        ),
+        ["2 rooms on 2 nodes, a and b were stopped after too many crashes."],
     ),
     "rooms-many-failed": (
         lambda: rooms_text(rooms_report(*(place(name, N1, "failed") for name in "abcd"))),
-        ["4 rooms, 4 rooms were stopped after too many crashes."],
+        ["4 rooms on 1 node, 4 rooms were stopped after too many crashes."],
     ),
     "rooms-silent": (
         lambda: rooms_text(rooms_report(place("a"), silent=(N2, N10))),

@@ -6,6 +6,7 @@ Nodes of earlier releases don't report their room code, and are left out.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable
 from typing import Final
 
 from cluster.observe.health.rule import Rule
@@ -89,7 +90,10 @@ def _missing_room_kind_alarm(reports: _RoomCodeByNode) -> Finding | None:
     affected = {name: code for name, code in reports.items() if code.unrunnable_count}
     if not affected:
         return None
-    names, count = sorted_nodes(affected), sum(code.unrunnable_count for code in affected.values())
+    names = sorted_nodes(affected)
+    _, count = _distinct_rooms(
+        (code.unrunnable, code.unrunnable_count) for code in affected.values()
+    )
     kinds = sorted({kind for code in affected.values() for kind in code.missing_kinds})
     return build_alarm(
         "application-stopped",
@@ -108,8 +112,10 @@ def _quarantined_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -
     affected = {name: code for name, code in reports.items() if code.quarantined_count}
     if not affected:
         return None
-    names, count = sorted_nodes(affected), sum(code.quarantined_count for code in affected.values())
-    rooms = sorted(room for code in affected.values() for room in code.quarantined)
+    names = sorted_nodes(affected)
+    rooms, count = _distinct_rooms(
+        (code.quarantined, code.quarantined_count) for code in affected.values()
+    )
     subject = counted(count, "room is", "rooms are")
     command = own_command("rooms", any_address(assessment.view, assessment.now))
     return build_alarm(
@@ -130,8 +136,9 @@ def _diverged_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -> F
     affected = {name: code for name, code in reports.items() if code.diverged_count}
     if not affected:
         return None
-    rooms = sorted({room for code in affected.values() for room in code.diverged})
-    count = sum(code.diverged_count for code in affected.values())
+    rooms, count = _distinct_rooms(
+        (code.diverged, code.diverged_count) for code in affected.values()
+    )
     address = any_address(assessment.view, assessment.now)
     example = rooms[0] if rooms else "NAME"
     list_states = own_command("room", operands=(address, example, "states"))
@@ -155,8 +162,8 @@ def _blocked_rooms_alarm(reports: _RoomCodeByNode) -> Finding | None:
     affected = {name: code for name, code in reports.items() if code.blocked_count}
     if not affected:
         return None
-    rooms = sorted({room for code in affected.values() for room in code.blocked})
-    names, count = sorted_nodes(affected), sum(code.blocked_count for code in affected.values())
+    names = sorted_nodes(affected)
+    rooms, count = _distinct_rooms((code.blocked, code.blocked_count) for code in affected.values())
     subject = counted(count, "room without `merge` rejects", "rooms without `merge` reject")
     return build_alarm(
         "application-stopped",
@@ -164,7 +171,7 @@ def _blocked_rooms_alarm(reports: _RoomCodeByNode) -> Finding | None:
         names,
         impact=f"{subject} calls on {joined(names)}",
         cause=f"most replicas of {_format_example_names(rooms, count)} are unavailable there",
-        next_step="start or reconnect the absent nodes, or resolve the reported loss of data",
+        next_step="start or reconnect the absent nodes. If data was reported lost, resolve that too",
         short_text=f"{subject} calls",
         short_step="start or reconnect the absent nodes",
         link_screen="rooms",
@@ -187,6 +194,19 @@ def _worker_failure_alarm(reports: _RoomCodeByNode) -> Finding | None:
         short_step="repair the --rooms file",
         link_screen="rooms",
     )
+
+
+def _distinct_rooms(reports: Iterable[tuple[tuple[str, ...], int]]) -> tuple[list[str], int]:
+    """Combine each node's first few rooms and its total into the sorted names and one total.
+
+    After a split, two nodes can report the same room. A room that both nodes name counts once.
+    """
+    named: set[str] = set()
+    unnamed = 0
+    for rooms, total in reports:
+        named.update(rooms)
+        unnamed += total - len(rooms)
+    return sorted(named), len(named) + unnamed
 
 
 def _format_example_names(names: list[str], total: int) -> str:
