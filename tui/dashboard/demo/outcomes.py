@@ -527,7 +527,7 @@ MASTERLESS: Final = Outcome(
         "Without a master, both sides saved a write, and the heal kept {at.carts[masterless].large.value} and {at.carts[masterless].small.value}.",
     ),
     rules=(
-        "The price: a read was outdated, and a client must merge the values. If a side had no replica, it couldn't read.",
+        "The price: an old read, and values to merge. A read needs one replica, and a fallback node can answer as well.",
         "The price: outdated reads, and two values that a client must merge.",
     ),
     term="The price",
