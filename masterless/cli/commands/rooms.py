@@ -211,6 +211,8 @@ def _parse_action_and_message(args: argparse.Namespace) -> tuple[str, bytes]:
         raise OptionError(f"the {act} action does not accept a message")
     if act != "open" and (args.keep or args.behaviour):
         raise OptionError("--keep and --behaviour can be used only with the open action")
+    if args.behaviour == "":
+        raise OptionError("--behaviour is empty. Give the `name` of a room class")
     if message is None:
         return act, SCORES.encode() if act == "call" else b""
     return act, read_standard_input() if message == "-" else os.fsencode(message)
@@ -220,7 +222,7 @@ def _send_room_request(
     client: Client, args: argparse.Namespace, action: str, message: bytes
 ) -> RoomResult:
     if action == "open":
-        return client.open_room(args.name, args.behaviour or None, message, keep=args.keep)
+        return client.open_room(args.name, args.behaviour, message, keep=args.keep)
     if action == "close":
         return client.close_room(args.name)
     if action == "states":

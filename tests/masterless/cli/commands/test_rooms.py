@@ -218,6 +218,7 @@ def test_reply_is_formatted_as_json(body: bytes, reply: object) -> None:
         (["room", "1", "r", "cast"], 2, "a JSON message is required"),
         (["room", "1", "r", "close", "{}"], 2, "does not accept a message"),
         (["room", "1", "r", "call", "{}", "--keep", "heir"], 2, "only with the open action"),
+        (["room", "1", "r", "open", "--behaviour", ""], 2, "--behaviour is empty"),
         (["room", "1", "r", "open", "{}", "--keep", "disk"], 2, "invalid choice: 'disk'"),
         (["room", "127.0.0.1:1"], 2, "NAME"),
         (["room", "1", ".."], 2, "invalid room name '..'"),
