@@ -89,6 +89,18 @@ def node_to_restart(view: ClusterView, selected: NodeId | None) -> NodeId | None
     return max(down, key=lambda node: node.process_since).name if down else None
 
 
+def node_to_resume(view: ClusterView, selected: NodeId | None) -> NodeId | None:
+    """Return the node that the pause shortcut (`p`) would resume. This is the selected node if it
+    is paused, or the first paused node if no node is selected.
+    """
+    candidates = [selected] if selected is not None and selected in view.nodes else view.nodes
+    return next((name for name in candidates if view.nodes[name].process == "paused"), None)
+
+
+def _can_pause_or_resume(scene: Scene) -> bool:
+    return _is_selected_running(scene) or node_to_resume(scene.view, scene.selected) is not None
+
+
 def has_cut_links(view: ClusterView) -> bool:
     """Return whether a network cut or partition is active."""
     return bool(view.casebook.lives.cuts)
@@ -167,8 +179,8 @@ def _is_in_step_mode(scene: Scene) -> bool:
 
 
 def _pause_label(scene: Scene) -> str:
-    node = _selected_node(scene)
-    return "resume" if node is not None and node.process == "paused" else "pause"
+    paused = node_to_resume(scene.view, scene.selected)
+    return "pause" if paused is None else f"resume {paused}"
 
 
 def _isolate_label(scene: Scene) -> str:
@@ -442,7 +454,7 @@ KEYS: Final[tuple[Key, ...]] = (
     Key("menu", ("o",), "o", "actions", "Open the menu of actions (or click a node or a message)", rank=3,
         screens=_NODES, when=lambda scene: scene.can_inject_faults or scene.writable),
     Key("pause", ("p",), "p", _pause_label, "Pause or resume the selected node (SIGSTOP)", _dispatch_fault, 2, _NODES,
-        _is_selected_running),
+        _can_pause_or_resume),
     Key("isolate", ("i",), "i", _isolate_label, "Cut or heal all links of the selected node", _dispatch_fault, 2,
         _NODES, _is_selected_running),
     Key("add", ("a",), "a", "add a node", "Add a node to the cluster", _dispatch_fault, 3, _NODES),

@@ -14,13 +14,14 @@ from cluster.observe.recording.live_buffer import LiveBuffer
 from cluster.observe.recording.playback import PlaybackController
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.names import ScreenName
+from cluster.values.members import NodeId
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster
 from tests.tui.story import DEAD, KILLED, QUIET, scene_at, story
 from tui.actions.footer import fit_action_labels, footer_actions
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.slow_replay import LEAD_US, NO_FAILURE, SlowMotionReplay
 from tui.draw.frame import Button, ClickRegion, Frame
-from tui.keymap import KEYS
+from tui.keymap import BY_ACTION, KEYS
 from tui.scene import Scene
 from tui.screens.chrome.footer import paint_footer
 from tui.screens.overview.screen import paint as paint_home
@@ -76,6 +77,29 @@ def test_a_notice_and_the_next_step_are_both_visible(size: tuple[int, int], leng
     paint_footer(frame, replace(demo(DEAD), notice=notice), "overview")
     assert Button("start") in [hit.target for hit in frame.hits]
     assert "".join(frame.lines()).count(notice) == 1
+
+
+def with_paused_node(selected: NodeId | None) -> Scene:
+    scene = demo(QUIET)
+    name = NodeId("n2")
+    nodes = {**scene.view.nodes, name: replace(scene.view.nodes[name], process="paused")}
+    return replace(scene, view=replace(scene.view, nodes=nodes), selected=selected)
+
+
+@pytest.mark.parametrize("screen", BY_ACTION["pause"].screens)
+@pytest.mark.parametrize("selected", [NodeId("n2"), None])
+def test_footer_offers_to_resume_a_paused_node(screen: ScreenName, selected: NodeId | None) -> None:
+    assert "p resume n2" in footer(with_paused_node(selected), 78, screen)
+
+
+def test_footer_offers_no_resume_if_the_key_would_pause_another_node() -> None:
+    assert not any("resume" in entry for entry in footer(with_paused_node(NodeId("n3")), 198))
+
+
+def test_a_notice_does_not_cover_the_resume_key() -> None:
+    frame = Frame(80, 24)
+    paint_footer(frame, replace(with_paused_node(NodeId("n2")), notice="word " * 14), "overview")
+    assert Button("pause") in [hit.target for hit in frame.hits]
 
 
 def test_no_key_is_bound_twice() -> None:

@@ -18,7 +18,14 @@ from cluster.values.fault_actions import FaultAction
 from cluster.values.faults import ORDERS
 from cluster.values.members import NodeId
 from tui.actions.model import Offer, OpenSubmenu, ReplaceCuts
-from tui.keymap import BY_ACTION, has_cut_links, is_available, is_isolated, node_to_restart
+from tui.keymap import (
+    BY_ACTION,
+    has_cut_links,
+    is_available,
+    is_isolated,
+    node_to_restart,
+    node_to_resume,
+)
 from tui.scene import Scene
 
 SLOW_MS: Final = 500
@@ -26,7 +33,7 @@ SLOW_MS: Final = 500
 
 
 def node_offers(scene: Scene) -> Iterator[Offer]:
-    """Yield the faults of the selected node, and the restart of a node that is down."""
+    """Yield the faults of the selected node, and the return of a node that is down or paused."""
     for offer in _all_node_offers(scene):
         if not isinstance(offer.command, FaultAction) or _is_accepted(scene, offer.command):
             yield offer
@@ -51,6 +58,8 @@ def _all_node_offers(scene: Scene) -> Iterator[Offer]:
             yield Offer("menu cut", f"Cut a link of {node}…", "node", OpenSubmenu("cut"))
         if _can_split(scene) and not has_left(view, node):
             yield _move_offer(view, node)
+    elif (paused := node_to_resume(view, node)) is not None:
+        yield from _shortcut_fault(scene, "pause", "Resume", paused)
     if (stopped := node_to_restart(view, node)) is not None:
         yield from _shortcut_fault(scene, "start", "Restart", stopped)
 

@@ -14,7 +14,14 @@ from cluster.observe.view.names import Action, ScreenName
 from tui.actions.available import available_offers
 from tui.actions.model import Offer
 from tui.explain.fork_picture import fork_picture
-from tui.keymap import BY_ACTION, controls_simulation, footer_label, has_cut_links, node_to_restart
+from tui.keymap import (
+    BY_ACTION,
+    controls_simulation,
+    footer_label,
+    has_cut_links,
+    node_to_restart,
+    node_to_resume,
+)
 from tui.scene import Scene, WalkStop, has_stage_pictures, shows_large_picture
 
 
@@ -92,10 +99,11 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
         ]
     if scene.walk is not None and screen == "overview":
         return [*_walk_actions(scene.walk), *shrink, *available(_TRAILING, trailing=True)]
+    resume: dict[Action, int] = {"pause": 1} if node_to_resume(scene.view, scene.selected) else {}
     if scene.stepping is not None and screen == "messages" and not scene.frozen:
         return [
             *_step_mode_actions(offers),
-            *available({"write": 2, "kill": 2, "start": 3}),
+            *available({**resume, "write": 2, "kill": 2, "start": 3}),
             FooterAction("←→", ("node",), ("left", "right"), 3),
             *available(_TRAILING | {"explain": 5, "tutorial": 5}, trailing=True),
         ]
@@ -106,6 +114,7 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
         urgent["undo"] = 0
     if controls_simulation(scene) and scene.simulated is not None and scene.simulated.paused:
         urgent["freeze"] = 0
+    urgent |= resume
     useful = {a: rank for a, rank in _shortcut_priorities(scene, screen).items() if a not in urgent}
     return [
         *available(urgent),

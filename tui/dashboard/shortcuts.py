@@ -13,7 +13,6 @@ from cluster.observe.state.system import engine_info
 from cluster.observe.view.names import SCREEN_TITLES, Action
 from cluster.values.fault_actions import FaultAction
 from cluster.values.faults import ORDERS
-from cluster.values.members import NodeId
 from tui.dashboard.actions import FaultQueue
 from tui.dashboard.command_line import CommandLine
 from tui.dashboard.compare_player import CompareController
@@ -33,6 +32,7 @@ from tui.keymap import (
     PROGRAM,
     DashboardHost,
     is_available,
+    node_to_resume,
     node_to_undrain,
     undo_fault_command,
 )
@@ -90,7 +90,7 @@ class Shortcuts:
             selected = None
         if action == "start":
             selected = self.faults.next_node_to_start(self.feed.view, selected) or selected
-        elif selected is None and action == "pause" and (paused := self._paused_node()):
+        elif action == "pause" and (paused := node_to_resume(self.feed.view, selected)):
             selected = paused
         elif (
             selected is None
@@ -107,10 +107,6 @@ class Shortcuts:
         if fault.takes == "node" and selected is not None:
             fault = FaultAction(order, (selected,))
         self.faults.submit_fault(fault, self.feed.view)
-
-    def _paused_node(self) -> NodeId | None:
-        nodes = self.feed.view.nodes.items()
-        return next((name for name, node in nodes if node.process == "paused"), None)
 
     def _try_select_fault_target(self, action: Action) -> bool:
         """Select a node for a fault shortcut that was pressed with no node selected. The user is

@@ -31,7 +31,7 @@ _ESSENTIAL_WIDTH: Final = 29
 """Columns that an event's text leaves free for the shortcuts that return to the live view, open the
 help and quit.
 """
-_NEXT_STEPS: Final[tuple[Action, ...]] = ("live", "start", "undo")
+_NEXT_STEPS: Final[tuple[Action, ...]] = ("live", "start", "pause", "undo")
 """The actions that end a fault or return to the present. While one is urgent, no notice covers it."""
 _ARROWS: Final = (
     ("↑↓", "up down"), ("←→", "left right"), ("→", "right"), ("←", "left"), ("↓", "down"), ("↑", "up"),
