@@ -1,4 +1,4 @@
-"""Asks before a `q` ends the talk, if that `q` might repeat the one that closed the dashboard."""
+"""Asks before a `q` ends the talk, if that `q` might be meant for the dashboard."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ class QuitQuestion:
         self.is_open = False
         self._follows_dashboard = False
 
-    def on_dashboard_closed(self) -> None:
+    def on_dashboard_requested(self) -> None:
+        """Ask at the next `q` on the slide, whether or not the dashboard opens in between."""
         self._follows_dashboard = True
 
     def handle_key(self, *, is_quit: bool, is_yes: bool) -> KeyEffect:

@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from cluster.config import MS
+from talk.stage.app import KEYS
 from talk.stage.performance import OFF_SCRIPT, REPLACED
 from talk.stage.quit_question import QUIT_QUESTION
 from tests.talk.stage.keyboard import open_deck
@@ -128,6 +129,22 @@ async def test_q_after_the_dashboard_asks_however_late_or_often_it_is_pressed() 
         assert (stage.app.has_quit, stage.app.slide_scene().notice) == (False, QUIT_QUESTION)
         await stage.press("y")
         assert stage.app.has_quit
+
+
+@pytest.mark.parametrize("key", ["q", "escape"])
+async def test_cancelling_a_pending_dashboard_stays_on_the_slide_and_q_then_asks(key: str) -> None:
+    async with open_stage() as stage:
+        stage.app.action_press("again")
+        assert stage.talk.director.preparing
+        stage.app.action_press("dashboard")
+        stage.app.action_press(KEYS[key])
+        await stage.wait(100)
+        assert not stage.talk.director.preparing
+        assert (stage.app.has_quit, stage.app.dashboard) == (False, None)
+        assert stage.talk.director.place == 0
+        assert stage.app.slide_scene().notice != QUIT_QUESTION
+        await stage.press("q")
+        assert (stage.app.has_quit, stage.app.slide_scene().notice) == (False, QUIT_QUESTION)
 
 
 async def test_declining_to_quit_does_not_advance_the_slide() -> None:
