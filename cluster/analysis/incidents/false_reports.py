@@ -2,6 +2,10 @@
 
 An isolated node soon accuses every other member, and spreads these accusations when it reconnects.
 A member that no other node accuses hasn't failed, and gets no incident.
+
+When an Erlang node returns, it reports the connections that it lost, and `global` disconnects healthy
+nodes from each other to prevent overlapping partitions. These nodes reconnect in a moment, so their
+accusations are a part of the returning node's incident.
 """
 
 from __future__ import annotations
@@ -17,11 +21,13 @@ from cluster.analysis.incidents.model import (
     latest_split_incident,
 )
 from cluster.analysis.incidents.update import UNNOTICED_US
-from cluster.config import TimeUs
+from cluster.config import SECOND, TimeUs
 from cluster.values.members import MemberState, NodeId
 
 INJECTED: Final = ("kill", "stop", "pause", "isolate")
 """Kinds of injected fault that are certain to make a single node fail."""
+RECONNECTING_US: Final = 5 * SECOND
+"""Microseconds after a member's return in which its peers can lose and restore their connections."""
 
 
 class MembersWithOpenIncident(NamedTuple):
@@ -66,8 +72,8 @@ def _is_false_positive(
 ) -> bool:
     """Return whether an incident should be discarded because the member didn't really fail.
 
-    That is the case if the member left gracefully, if a split explains the accusations, or if only
-    nodes that have failed themselves report it as down.
+    That is the case if the member left gracefully, if a split or a member's return explains the
+    accusations, or if only nodes that have failed themselves report it as down.
     """
     if incident.fault in INJECTED or incident.sides or incident.is_network_wide:
         return False
@@ -75,7 +81,54 @@ def _is_false_positive(
     has_left = MemberState.LEFT in [opinion.state for opinion in views.values()]
     if has_left or _is_refuted_in_split(incident, incidents, cluster):
         return True
+    if is_reconnecting(incident, incidents, cluster):
+        return True
     return is_suspected_only_by_failed_nodes(incident, incidents, failing, cluster)
+
+
+def return_near(
+    incidents: Sequence[Incident], cluster: ObservedCluster, at: TimeUs
+) -> TimeUs | None:
+    """Return when a failed member came back, if that can explain a connection lost at the time `at`.
+    The polls can show the loss shortly before they show the return.
+    """
+    failures = (each for each in incidents if each.fault or each.kept_responding is False)
+    signs = (sign for failure in failures for sign in _signs_of_return(failure, cluster))
+    return max((s for s in signs if -UNNOTICED_US <= at - s < RECONNECTING_US), default=None)
+
+
+def _signs_of_return(incident: Incident, cluster: ObservedCluster) -> list[TimeUs]:
+    """Return the times at which an incident's member was seen again. Its launcher and its peers can
+    see it before it answers a poll, which begins the "back" stage.
+    """
+    opinions = cluster.status_by_observer(incident.subject).values()
+    seen_by_peers = [each.returned_at for each in opinions if each.returned_at > incident.began]
+    signs = (
+        cluster.node(incident.subject).present_since,
+        min(seen_by_peers, default=0),
+        incident.stage("back").began,
+    )
+    return [at for at in signs if incident.began < at <= (incident.ended or cluster.at)]
+
+
+def is_reconnecting(
+    incident: Incident, incidents: Sequence[Incident], cluster: ObservedCluster
+) -> bool:
+    """Return whether a polled member that still responds has only lost connections in a recent return.
+    A peer marks a lost connection as dead without a suspicion.
+    """
+    name = incident.subject
+    if incident.fault or incident.kept_responding is False:
+        return False
+    if not cluster.node(name).external or not cluster.is_live(name):
+        return False
+    returned_at = return_near(incidents, cluster, incident.began)
+    if returned_at is None or cluster.at >= returned_at + RECONNECTING_US:
+        return False
+    if declared_dead_at := incident.stage("dead").began:
+        return incident.stage("suspected").began in (0, declared_dead_at)
+    opinions = cluster.status_by_observer(name).values()
+    return any(each.state is MemberState.DEAD and not each.suspected_at for each in opinions)
 
 
 def _is_refuted_in_split(

@@ -51,10 +51,11 @@ class Run:
         findings: tuple[Finding, ...] = (),
         processes: tuple[NamedProcess, ...] = (),
         others: MemberState = MemberState.DEAD,
+        count: int = 12,
         **fields: object,
     ) -> None:
-        """Simulate three seconds of polls. Each entry of `sides` is a group of connected nodes, and
-        nodes that are in no group don't respond.
+        """Simulate `count` polls, four per second. Each entry of `sides` is a group of connected
+        nodes, and nodes that are in no group don't respond.
         """
         rows = {
             name: PolledNode(
@@ -68,7 +69,7 @@ class Run:
         }
         silent = {name: "no response" for name in NAMES if name not in rows}
         findings = tuple(replace(each, since=self.now) for each in findings)
-        for _ in range(12):
+        for _ in range(count):
             self.now += EVERY_US
             poll = Poll(self.now, EVERY_US, rows, silent, INFO, findings)
             poll = replace(poll, named_processes=processes, evidence=Evidence(NAMES), **fields)
@@ -146,6 +147,57 @@ def test_paused_node_is_dead_only_in_the_opinion_of_its_peers(paused: tuple[Node
         run.lab(ProcessObserved(name, "running", 7, UNKNOWN_ADDRESS))
     run.poll((NAMES[: -len(paused)],))
     assert not re.search(r"(is|are) dead", " ".join((run.screen("overview"), *run.texts("alarm"))))
+
+
+def resumed_run(*, is_injected: bool = True) -> Run:
+    """Pause A and resume it. `global` then disconnects all nodes from each other."""
+    run = Run()
+    if is_injected:
+        run.lab(FaultInjected("pause", A))
+        run.lab(ProcessObserved(A, "paused", 7, UNKNOWN_ADDRESS))
+    run.poll(((B, C),))
+    if is_injected:
+        run.lab(FaultHealed("pause", A))
+        run.lab(ProcessObserved(A, "running", 7, UNKNOWN_ADDRESS))
+        run.poll(((B,), (C,)), count=1)
+    run.poll(((B,), (A, C)), count=1)
+    return run
+
+
+@pytest.mark.parametrize("is_injected", [True, False])
+def test_peers_that_reconnect_after_a_resume_get_no_incident(*, is_injected: bool) -> None:
+    run = resumed_run(is_injected=is_injected)
+    run.poll(count=28)
+    assert [(each.subject, bool(each.ended)) for each in run.timeline.view.incidents] == [(A, True)]
+    assert "cut off" not in run.screen("recovery")
+
+
+def test_peers_that_reconnect_before_the_resumed_node_responds_get_no_incident() -> None:
+    run = Run()
+    run.lab(FaultInjected("pause", A))
+    run.lab(ProcessObserved(A, "paused", 7, UNKNOWN_ADDRESS))
+    run.poll(((B, C),))
+    run.lab(FaultHealed("pause", A))
+    run.lab(ProcessObserved(A, "running", 7, UNKNOWN_ADDRESS))
+    run.poll(((B,), (C,)), count=1)
+    run.poll(((B, C),), count=8)
+    run.poll()
+    assert [each.subject for each in run.timeline.view.incidents] == [A]
+
+
+def test_peer_that_stays_disconnected_after_a_resume_gets_an_incident() -> None:
+    run = resumed_run()
+    disconnected_by = run.now
+    run.poll(((B,), (A, C)), count=28)
+    (incident,) = (each for each in run.timeline.view.incidents if each.subject == B)
+    assert not incident.ended
+    assert incident.began <= disconnected_by
+
+
+def test_peer_that_stops_responding_after_a_resume_gets_an_incident_at_once() -> None:
+    run = resumed_run()
+    run.poll(((A, C),), count=5)
+    assert B in [each.subject for each in run.timeline.view.incidents if not each.ended]
 
 
 def test_split_leads_the_verdict_and_is_ended_by_a_heal() -> None:
