@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.observe.health.findings import Entry, HealthReport, entry_of
-from cluster.observe.health.problems.clients import client_effect
+from cluster.observe.health.problems.clients import effect_with_other_quorums
 from cluster.observe.health.statements import info_finding
 from cluster.observe.state.assessment import assess
 from cluster.observe.view.key_operation import Quorums
@@ -31,7 +31,7 @@ def with_own_quorums(
         )
         for name, node in view.nodes.items()
     }
-    own = client_effect(assess(replace(view, nodes=nodes), now))
+    own = effect_with_other_quorums(assess(replace(view, nodes=nodes), now), assess(view, now))
     if own.kind == "unknown" or own.short == report.effect.short:
         return report
     chosen = " and ".join(f"{name}={n}" for name, n in (("R", quorums.r), ("W", quorums.w)) if n)

@@ -84,6 +84,14 @@ class ClientEffect(NamedTuple):
         )
 
 
+class _Evidence(NamedTuple):
+    """The measured outcomes that apply to the requests whose effect is decided."""
+
+    failures: bool = True
+    failed_writes: bool = True
+    saved_writes: bool = True
+
+
 UNKNOWN_EFFECT: Final = ClientEffect("unknown")
 _SOME_WRITES_FAIL: Final = "Some writes fail"
 _WRITES_CAN_FAIL: Final = "Writes can fail"
@@ -112,21 +120,45 @@ def check_client_effect(assessment: Assessment) -> Iterator[Finding]:
 
 def client_effect(assessment: Assessment) -> ClientEffect:
     """Return whether requests work. Only its adapter can say that of an external system."""
+    return _EFFECTS.get(assessment, None, lambda: _decide_effect(assessment, _Evidence()))
+
+
+def effect_with_other_quorums(assessment: Assessment, default: Assessment) -> ClientEffect:
+    """Return whether requests work with the quorums of `assessment`, which aren't those of `default`.
+
+    The nodes measure the requests of all clients together. A failure that the default quorums
+    explain says nothing about smaller ones. A success refutes only a failure of the disks, and only
+    for a quorum that isn't larger.
+    """
+    sides = list(zip(assessment.sides, default.sides, strict=True))
+    writes_more = any(own.writable > other.writable for own, other in sides)
+    reads_more = any(own.readable > other.readable for own, other in sides)
+    do_only_disks_fail = bool(assessment.refusing) and not assessment.most_unreadable
+    evidence = _Evidence(
+        failures=not (writes_more or reads_more),
+        failed_writes=not writes_more,
+        saved_writes=do_only_disks_fail and assessment.write_quorum <= default.write_quorum,
+    )
+    return _decide_effect(assessment, evidence)
+
+
+def _can_be_assessed(assessment: Assessment) -> bool:
     if assessment.is_external or assessment.ring is None or not assessment.read_quorum:
-        return UNKNOWN_EFFECT
-    return _EFFECTS.get(assessment, None, lambda: _decide_effect(assessment))
-
-
-def _decide_effect(assessment: Assessment) -> ClientEffect:
+        return False
+    # The assessment assumes that all nodes follow the same rules.
     has_wrong_node = any(has_wrong_options(node) for node in assessment.live_nodes)
-    if has_wrong_node or len(nodes_by_ring_options(assessment)) > 1:
-        return UNKNOWN_EFFECT  # The assessment assumes that all nodes follow the same rules.
+    return not has_wrong_node and len(nodes_by_ring_options(assessment)) <= 1
+
+
+def _decide_effect(assessment: Assessment, evidence: _Evidence) -> ClientEffect:
+    if not _can_be_assessed(assessment):
+        return UNKNOWN_EFFECT
     view, total = assessment.view, len(assessment.replicas)
     unread = set(assessment.nodes_with("unread", *ABSENT) if is_inspected(view) else ())
     unread.update(name for name in view.nodes if has_failing_api(view, name))
     unread.update(member_failures(view, assessment.membership))
     unread.difference_update(assessment.nodes_with("stopped"))
-    failures = _current_failures(assessment)
+    failures = _current_failures(assessment) if evidence.failures else None
     # A node that has found no peer serves requests only if it has made itself master.
     blocked = [name for name in assessment.unjoined if name not in assessment.masters]
     outcomes: dict[NodeId, Outcome] = dict.fromkeys(blocked, "failing")
@@ -149,7 +181,8 @@ def _decide_effect(assessment: Assessment) -> ClientEffect:
                 outcomes[name] = "failing"
             elif is_certain and len(side.writable) == total:
                 writing.append(name)
-    writing = [name for name in writing if not has_failing_writes(view, assessment.now, name)]
+    if evidence.failed_writes:
+        writing = [name for name in writing if not has_failing_writes(view, assessment.now, name)]
     if unread and not outcomes:
         return UNKNOWN_EFFECT
     scope = f" through {joined(list(outcomes), SHORT_NAMES_MAX)}" if unread else ""
@@ -160,7 +193,7 @@ def _decide_effect(assessment: Assessment) -> ClientEffect:
     else:
         effect = _partial_outage(assessment, scope, do_writes_succeed=len(writing) == len(outcomes))
         effect = effect or _effect_without_outage(assessment, failures, scope)
-    if effect.kind in ("writes-fail", "none-served") and not unconnected:
+    if effect.kind in ("writes-fail", "none-served") and evidence.saved_writes and not unconnected:
         effect = _with_saved_writes(assessment, effect, scope)
     short = effect.short or effect.text
     return effect._replace(short=short, outcomes=outcomes, writing=tuple(writing), scope=scope)
@@ -258,7 +291,7 @@ def _partial_outage(
     if not do_writes_succeed:
         text = f"Writes can fail, and {reads}{scope} fail"
         return ClientEffect("reads-fail", text, shortest=_WRITES_CAN_FAIL)
-    shortest = "Reads fail" if unreadable == total else "Only some reads fail"
+    shortest = "Only reads fail" if unreadable == total else "Only some reads fail"
     text = _writes_succeed_but(assessment, f"{reads} fail", scope)
     return ClientEffect("reads-fail", text, shortest="Some reads fail" if scope else shortest)
 
