@@ -39,6 +39,7 @@ from cluster.protocol.store.ring import Ring, build_ring
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
 from tui.draw.panel import TextVariants
+from tui.explain.ring_state import ring_state
 from tui.scene import Scene
 
 _SAME_DEADLINE_US: Final = 100 * MS
@@ -541,6 +542,10 @@ def _removal_texts(scene: Scene, side: Side | None, names: list[NodeId]) -> tupl
     absent = [name for name in side.ring.members if name not in staying]
     receivers = _new_owners(scene, side.ring, absent, replicas)
     if assessment.is_split:
+        # The panels count each node's replicas in the ring of its own side, which can be another one.
+        owned = ring_state(scene).owned
+        if len(replicas) != sum(len(owned.get(name, ())) for name in names):
+            amount = "replicas"
         take = with_verb(receivers, "takes", "take") if receivers else "the majority side takes"
         return (
             f"{take} over the {amount} of {joined(names)}",

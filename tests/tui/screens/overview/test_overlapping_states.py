@@ -7,8 +7,9 @@ import pytest
 from cluster.config import MS, SECOND
 from cluster.observe.health.verdict import verdict
 from cluster.observe.state.nodes.node_states import node_states
-from tests.tui.screens.overview.simulated import SimulatedCluster, figures
+from tests.tui.screens.overview.simulated import SimulatedCluster, cards, figures
 from tests.tui.screens.overview.test_caption import caption_of
+from tui.explain.followed import followed_copies
 from tui.screens.overview.membership_panel import membership_status
 from tui.screens.overview.screen import paint
 
@@ -69,3 +70,24 @@ def test_join_replaces_a_finished_incident_in_events_and_recovery() -> None:
     text = "".join(paint(cluster.run("add", 3).scene, 120, 36).lines())
     assert "New ring of 6 nodes" in text
     assert "returned after" not in text
+
+
+def test_recovery_counts_the_killed_nodes_that_it_cannot_name() -> None:
+    cluster = after("kill n1", "kill n2", "kill n3", "kill n5", 3)
+    assert "4 nodes killed" in "".join(paint(cluster.scene, 80, 21).lines())
+
+
+def test_forecast_has_no_total_that_contradicts_the_bars_of_a_split() -> None:
+    cluster = SimulatedCluster(partitions=8, profile="interactive").run("split n1,n2", 5)
+    assert "the 9 replicas of n1 and n2" in "".join(paint(cluster.scene, 120, 36).lines())
+    cluster.run("add", 3)
+    assert "the replicas of n1 and n2" in "".join(paint(cluster.scene, 120, 36).lines())
+
+
+def test_replica_of_the_followed_key_outranks_the_nodes_of_earlier_pictures() -> None:
+    cluster = SimulatedCluster(partitions=8).run(2, "kill n3", 4, "add", 6)
+    copies = followed_copies(cluster.scene).nodes.values()
+    replicas = {copy.node for copy in copies if copy.is_replica}
+    shown = cards(paint(cluster.scene, 80, 21))
+    assert "others" in shown
+    assert replicas <= shown.keys()
