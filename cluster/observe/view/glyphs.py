@@ -179,8 +179,14 @@ SETS: Final[dict[GlyphSet, Glyphs]] = {
 }
 
 
-def event_symbol_and_colour(glyphs: Glyphs, kind: str) -> tuple[str, str]:
-    """Return the symbol and the theme colour that represent this kind of event on the timeline."""
+def event_symbol_and_colour(
+    glyphs: Glyphs, kind: str, *, is_planned: bool = False
+) -> tuple[str, str]:
+    """Return the symbol and the theme colour that represent this kind of event on the timeline.
+    A planned change, such as a join, has the kind of a fault but is no failure.
+    """
+    if is_planned:
+        return glyphs.joining, "joining"
     match kind:
         case "fault" | "dead":
             return glyphs.dead, "dead"

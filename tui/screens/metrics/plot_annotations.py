@@ -13,6 +13,7 @@ from cluster.observe.view.text_width import text_width
 from tui.draw.axis import TimeAxis, tick_interval_us
 from tui.draw.frame import Frame
 from tui.draw.panel import first_fitting
+from tui.explain.mark_groups import group_marks, mark_of_group
 from tui.scene import Scene, format_clock
 
 _TICK_COLUMNS_MIN: Final = 13
@@ -56,10 +57,19 @@ def _visible_faults(scene: Scene, axis: TimeAxis) -> list[TimelineMark]:
     return sorted((m for m in marks if axis.began <= m.at <= scene.now), key=lambda mark: mark.at)
 
 
+def _labelled_faults(scene: Scene, axis: TimeAxis) -> list[TimelineMark]:
+    """Return the visible faults, with one mark for all that happened together."""
+    return [mark_of_group(scene, group) for group in group_marks(_visible_faults(scene, axis))]
+
+
+def _symbol_and_colour(scene: Scene, mark: TimelineMark) -> tuple[str, str]:
+    return event_symbol_and_colour(SETS[scene.glyphs], mark.kind, is_planned=bool(mark.change))
+
+
 def paint_fault_lines(frame: Frame, scene: Scene, axis: TimeAxis, rows: range) -> None:
     """Draw a dashed line for each fault and repair, in the cells that the curves leave blank."""
-    for mark in _visible_faults(scene, axis):
-        x, (_, role) = _x(axis, mark.at), event_symbol_and_colour(SETS[scene.glyphs], mark.kind)
+    for mark in _labelled_faults(scene, axis):
+        x, (_, role) = _x(axis, mark.at), _symbol_and_colour(scene, mark)
         for y in rows:
             if frame.is_blank(x, y):
                 frame.text(x, y, "┆", role)
@@ -68,12 +78,12 @@ def paint_fault_lines(frame: Frame, scene: Scene, axis: TimeAxis, rows: range) -
 def paint_fault_labels(frame: Frame, scene: Scene, axis: TimeAxis, *, y: int, right: int) -> None:
     """Mark the faults in row `y`, and name those that have room, starting with the latest."""
     glyphs = SETS[scene.glyphs]
-    marks = {_x(axis, mark.at): mark for mark in _visible_faults(scene, axis)}
+    marks = {_x(axis, mark.at): mark for mark in _labelled_faults(scene, axis)}
     if marks:
         frame.text(axis.x, y, glyphs.line * axis.width, "rule")
     free = set(range(axis.x - 1, right)) - marks.keys()
     for x, mark in reversed(marks.items()):
-        symbol, role = event_symbol_and_colour(glyphs, mark.kind)
+        symbol, role = _symbol_and_colour(scene, mark)
         frame.text(x, y, symbol, role)
         for text in filter(None, (mark.label, mark.short_label)):
             label = f" {text} "

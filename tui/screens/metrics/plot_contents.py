@@ -93,7 +93,7 @@ def _requests_chart(scene: Scene, window: TimeSlots) -> PlotPane:
     view = scene.view
     curves = metrics.throughput_curves(view, scene.now, window)
     if counts_saved_writes(view):
-        subtitle = "the clients' writes per second, after retries"
+        subtitle = "the workload's writes per second after retries, not yours"
     else:
         subtitle = (
             f"valid reads and writes per second{scope_suffix(view, scene.now) or ' at the nodes'}"
@@ -114,7 +114,7 @@ def _periods_without_success(
 ) -> Iterator[EmptyPeriod]:
     """Yield the outages that the clients measured, and any other seconds without a success."""
     succeeded, failed = lines
-    noun = "write" if counts_saved_writes(scene.view) else "request"
+    noun = "workload write" if counts_saved_writes(scene.view) else "request"
     labels = (f"no {noun} {succeeded.word}", f"none {succeeded.word}")
     outages = scene.view.clients.outages
     for began, ended in outages:

@@ -18,8 +18,11 @@ from tests.tui.picture import (
     assert_known_roles,
     footer_text,
 )
+from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import BACK, SECOND, START, Teller, names, opening, story
+from tui.draw.frame import Frame
 from tui.scene import Scene
+from tui.screens.chrome.timeline import paint_recent_timeline
 from tui.screens.members.screen import paint as paint_matrix
 from tui.screens.overview.screen import paint as paint_home
 from tui.screens.ring.screen import paint as paint_ring
@@ -163,3 +166,17 @@ def test_the_indicator_never_covers_the_open_tab(name: str) -> None:
         row = paint_matrix(scene, width, 12).lines()[0]
         assert "3 Members… " in row or "3 Members " in row
         assert " SIMULATED" in row
+
+
+@pytest.mark.slow
+def test_join_is_not_marked_as_a_failure() -> None:
+    frame = Frame(120, 1)
+    paint_recent_timeline(frame, SimulatedCluster().run("add", 2).scene, 0)
+    assert "n6 joins ◌" in frame.lines()[0]
+
+
+@pytest.mark.slow
+def test_faults_of_one_command_share_a_label() -> None:
+    frame, cluster = Frame(120, 1), SimulatedCluster().run("kill n1", "kill n2", "kill n3", 2)
+    paint_recent_timeline(frame, cluster.scene, 0)
+    assert "n1, n2 and n3 killed" in frame.lines()[0]

@@ -109,3 +109,15 @@ def test_each_label_names_one_marker_and_touches_no_other(
     labels = re.findall("✕ node killed [ ─]|[ ─] node killed ✕|[^ ─✕] node started [ ─]|[ ─] node started [^ ─✕]", row)  # fmt: skip
     assert len(labels) == row.count("node")
     assert labels or len(marks) != 1
+
+
+def test_one_label_covers_the_faults_of_one_command() -> None:
+    cluster = SimulatedCluster(answers_per_s=10).run("kill n1", "kill n2", "kill n3", "kill n5", 9)
+    text = "".join(paint(cluster.scene, 80, 24).lines())
+    assert "✕ 4 nodes killed" in text
+    assert "no workload write saved" in text
+
+
+def test_join_is_not_marked_as_a_failure() -> None:
+    scene = SimulatedCluster(answers_per_s=10).run("add", 5).scene
+    assert "◌ n6 joins" in "".join(paint(scene, 80, 24).lines())
