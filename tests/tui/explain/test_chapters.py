@@ -123,11 +123,10 @@ def test_gossip_is_drawn_only_to_the_nodes_that_were_told(fault: str) -> None:
 
 
 @pytest.mark.slow
-def test_pictures_have_requests_and_counts_without_a_followed_key() -> None:
+def test_pictures_have_only_counts_without_a_followed_key() -> None:
     cluster = interactive(background_writes=False, answers_per_s=20)
     shown = watch(cluster, "kill n4", 7, "start n4", 4)
-    assert "write with a hint" in dict(shown)
-    assert "hints" not in dict(shown)
+    assert [name for name, _ in shown] == ["detection", "hints", "return"]
     story = story_of(cluster.scene)
     meanings = [step.meaning for step in story.steps if step.meaning is not None]
     assert any(meaning.kind == "hints delivered" and meaning.count for meaning in meanings)

@@ -49,7 +49,7 @@ def incident_errors(user: CuriousUser, text: str) -> Iterator[str]:
 
 
 class WriteJudge:
-    """Checks that the user's key stays the user's, and that each fault has a write to watch."""
+    """Checks that the user's key stays the user's, and that each fault has a picture to watch."""
 
     def __init__(self, user: CuriousUser) -> None:
         self._user = user
@@ -70,6 +70,8 @@ class WriteJudge:
                 ]
                 if is_plain_write and not set(copied) <= set(replicas):
                     yield "a hint is drawn as a write"
+        if user.key and story.sections:
+            self._met_at = scene.now  # Only the user writes that key, so the fault's picture stays.
         if re.search(r" w +to write .*again", text):
             self._offered_at = scene.now
         if user.key:

@@ -175,7 +175,7 @@ def test_writes_keep_their_first_row_and_a_forward_is_explained() -> None:
 
 
 @pytest.mark.slow
-def test_fault_after_the_users_write_has_a_write_and_an_offer() -> None:
+def test_fault_after_the_users_write_has_its_picture_and_an_offer() -> None:
     def write() -> None:
         cluster.send(ManualRequest(1, "put", NodeId("n1"), b"cart", b"beer"))
 
@@ -185,7 +185,7 @@ def test_fault_after_the_users_write_has_a_write_and_an_offer() -> None:
     cluster = SimulatedCluster(answers_per_s=12, profile="interactive")
     write()
     scene = scene_after(1, "kill n4", 9)
-    assert [hint.about for hint in story_of(scene).drawn.hints] == ["n4"]
+    assert [section.stage for section in story_of(scene).sections] == ["hints"]
     for size in SIZES:
         assert cards(paint(scene, *size))["n1"][1] == "✓ beer"
         assert "write cart again" in text_of(scene, size)
