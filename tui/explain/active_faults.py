@@ -1,7 +1,7 @@
 """Decides which injected faults the Overview has to explain, and which requests they affect.
 
-While such a fault is active, the Overview draws the fault's own picture, a request that met the fault,
-or the user's own request. A node that the cluster has removed and replaced is no longer such a fault.
+While such a fault is active, the Overview draws the fault's own picture, the user's own request, or a
+request for the followed key that met the fault. A viewer can't see how a fault affects any other key.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from cluster.observe.view.episodes.link_faults import LinkEpisode
 from cluster.observe.view.model import ClusterView, TimelineMark
 from cluster.values.members import NodeId
 from tui.explain.chapters import Chapter, held_until
+from tui.explain.followed import highlighted_key, is_trace_of_key
 from tui.scene import Scene
 
 _NODE_FAULTS: Final = ("kill", "stop", "pause", "wipe", "isolate", "partition")
@@ -29,20 +30,40 @@ def standing_departure(view: ClusterView) -> TimelineMark | None:
     return latest if latest is not None and latest.change in ("drain", "leave") else None
 
 
+def has_active_fault(scene: Scene) -> bool:
+    """Return whether an injected fault keeps a node down or cut off, or drops packets at random."""
+    if scene.shows_experiment:
+        return False  # Each step of the guided demo chooses its own write.
+    return bool(_active_incidents(scene)) or _has_packet_loss(scene.view)
+
+
+def _active_incidents(scene: Scene) -> list[IncidentAccount]:
+    incidents = unresolved_incidents(scene.view, scene.now)
+    return [i for i in incidents if i.fault in _NODE_FAULTS and not i.stage("back").began]
+
+
+def _has_packet_loss(view: ClusterView) -> bool:
+    return any(fault.kind == "loss" for fault in view.casebook.lives.faults)
+
+
 def is_unrelated(scene: Scene, trace: CausalTrace) -> bool:
     """Return whether a fault is active, and a traced request or exchange would distract from it."""
     if scene.shows_experiment or trace.subject == "accusation":
-        return False  # Each step of the guided demo chooses its own write.
-    view = scene.view
-    incidents = [
-        each
-        for each in unresolved_incidents(view, scene.now)
-        if each.fault in _NODE_FAULTS and not (each.removed or each.stage("back").began)
-    ]
-    if not incidents:
-        return standing_departure(view) is not None
-    nodes = _nodes_of(trace)
-    return not any(_affects(incident, nodes) for incident in incidents)
+        return False
+    if has_active_fault(scene) and not is_trace_of_key(trace, highlighted_key(scene)):
+        return True
+    # No request can meet a node that the cluster has removed.
+    if incidents := [each for each in _active_incidents(scene) if not each.removed]:
+        nodes = _nodes_of(trace)
+        return not any(_affects(incident, nodes) for incident in incidents)
+    return standing_departure(scene.view) is not None or _has_suspicion_from_loss(scene)
+
+
+def _has_suspicion_from_loss(scene: Scene) -> bool:
+    """Return whether packet loss has a picture of its own. Most requests show no sign of the loss."""
+    incidents = unresolved_incidents(scene.view, scene.now)
+    has_picture = any(i.fault == "loss" and i.stage("suspected").began for i in incidents)
+    return has_picture and _has_packet_loss(scene.view)
 
 
 def _nodes_of(trace: CausalTrace) -> set[NodeId]:

@@ -75,6 +75,14 @@ def current_chapter(scene: Scene, operation_at: int) -> Chapter | None:
     return shown[-1] if shown else None
 
 
+def past_chapters(scene: Scene) -> list[Chapter]:
+    """Return the chapters of the Overview's incident so far, even if something has replaced them."""
+    incident = recent_incident(scene)
+    if incident is None:
+        return []
+    return _in_turn(scene, list(_incident_chapters(scene, incident)), 0)
+
+
 def chapter_of_stage(incident: IncidentAccount, name: StageName) -> Chapter:
     """Return the chapter that has a stage. Converged belongs to the return, if there was one."""
     kinds = [kind for kind, names in CHAPTER_STAGES.items() if name in names]

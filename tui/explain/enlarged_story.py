@@ -48,7 +48,7 @@ def _is_about_other_key(step: Step) -> bool:
 
 def _story_of_key(scene: Scene, copies: KeyCopies) -> PicturedStory:
     story = pictured_story(scene, copies)
-    if story.caption is not None or _is_request_for(story, copies.key):
+    if story.sections or _is_request_for(story, copies.key):
         return story
     chapter = current_chapter(scene, _latest_operation_at(scene))
     if chapter is None or _is_old_change(scene, chapter):

@@ -24,6 +24,7 @@ from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.actions.available import available_offers, submenu_offers
 from tui.actions.commands import PressKey, parse_command
 from tui.actions.model import OpenSubmenu
+from tui.explain.enlarged_story import enlarged_story
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import PicturedStory, pictured_story
 from tui.scene import Scene
@@ -42,8 +43,6 @@ class Outcome(NamedTuple):
     """The Overview's picture in each second."""
     overview: str
     """The screen at the end, in 80 columns."""
-    owners: tuple[tuple[NodeId, ...], ...]
-    """The replicas of each partition before the fault, according to the simulator."""
 
 
 def busy_cluster() -> SimulatedCluster:
@@ -70,12 +69,11 @@ def offered_faults(scene: Scene) -> Iterator[FaultAction]:
 
 def watch(fault: FaultAction) -> Outcome:
     cluster = busy_cluster()
-    owners = cluster.session.simulation.world.host(NODE).node.placement.ring.owners
     cluster.send(fault)
     stories = [story_of(cluster.run(1).scene) for _ in range(WATCHED_S)]
     marks = [mark.label for mark in cluster.view.marks if mark.kind == "fault"]
     overview = "\n".join(paint_screen("overview", cluster.scene, 80, 24).lines())
-    return Outcome(fault, marks, stories, overview, owners)
+    return Outcome(fault, marks, stories, overview)
 
 
 @pytest.fixture(scope="module")
@@ -108,15 +106,34 @@ def test_each_fault_has_a_picture_of_its_own(outcomes: list[Outcome]) -> None:
         assert faults_by_picture.setdefault(picture, each.fault.text) == each.fault.text
 
 
-def test_overview_draws_only_requests_that_meet_the_fault(outcomes: list[Outcome]) -> None:
+def test_overview_draws_no_request_of_another_client(outcomes: list[Outcome]) -> None:
     for each in outcomes:
         if not each.fault.nodes:
             continue  # An added node is an ordinary member after its join.
         for story in each.stories:
-            assert story.caption is not None or story.drawn is not None, each.fault.text
-            if story.drawn is not None:
-                involved = {*each.owners[story.drawn.partition], *story.nodes}
-                assert involved.intersection(each.fault.nodes), each.fault.text
+            assert story.caption is not None, each.fault.text
+            assert story.drawn is None, each.fault.text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "steps", [("kill n2", 22), ("isolate n1", 4, "wipe n1", 6), ("wipe n1", "wipe n2", 3)]
+)
+def test_picture_of_a_node_that_is_down_stays(steps: tuple[str | int, ...]) -> None:
+    cluster = busy_cluster().run(*steps)
+    for _ in range(8):
+        story = story_of(cluster.run(1).scene)
+        assert story.sections
+        assert story.drawn is None
+
+
+@pytest.mark.slow
+def test_suspicion_from_packet_loss_stays_in_both_sizes() -> None:
+    cluster = SimulatedCluster(profile="interactive", partitions=16).run("lose 20%", 4)
+    for _ in range(8):
+        scene = cluster.run(1).scene
+        assert story_of(scene).sections
+        assert enlarged_story(scene, followed_copies(scene)).titles == story_of(scene).titles
 
 
 def test_no_fault_leaves_the_claim_that_nothing_has_failed(outcomes: list[Outcome]) -> None:
