@@ -191,3 +191,10 @@ async def test_small_window_explains_how_to_return() -> None:
         for width in range(20, 200, 13):
             for height in range(6, 60, 7):
                 assert len(picture(user, width, height).lines()) == height
+
+
+@pytest.mark.slow
+async def test_card_with_many_cut_links_has_a_readable_label() -> None:
+    async with speaker("n1 put A", "cut n4 n1", "cut n4 n2", "cut n4 n3", 1) as user:
+        text = "\n".join(picture(user, 80, 24).lines())
+        assert "cut n1 n2 n3" in text

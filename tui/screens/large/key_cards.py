@@ -51,7 +51,9 @@ def _fault_labels(scene: Scene, column: Column) -> tuple[str, ...]:
     """Return the variants of a label for the node's cut links, or else for its latest other fault."""
     peers, _ = CUTS_ROW.cell(scene, column)
     if any(peers):
-        return *(f"{CUTS_ROW.label} {text}" for text in peers), f"cut {peers[0]}", "cut"
+        names, count = peers[:2]
+        label = CUTS_ROW.label
+        return f"{label} {names}", f"{label} {count}", f"cut {names}", "links cut", "cut"
     for fault in reversed(scene.view.casebook.lives.faults):
         if fault.subject in column.nodes and fault.kind in _FAULT_LABELS:
             return _FAULT_LABELS[fault.kind]
