@@ -6,9 +6,11 @@ from __future__ import annotations
 
 from typing import Final, TypeVar
 
+from cluster.client import operations
 from cluster.client.async_client import AsyncClient, _run_operation
 from cluster.client.failover import Operation
 from cluster.client.protocol import HttpReply, Request
+from cluster.client.results import WriteResult
 
 TRACE_HEADER: Final = "X-Masterless-Trace"
 T = TypeVar("T")
@@ -19,6 +21,23 @@ class TracingClient(AsyncClient):
 
     traced_method = "PUT"
     """Only one HTTP method is traced, so that the read before a write doesn't appear as an operation."""
+
+    async def read_and_put(
+        self, key: str, value: str, *, r: int | None, w: int | None
+    ) -> WriteResult:
+        """Write a value as `put` does, but read the values that it replaces from `r` replicas."""
+        write = operations.put(
+            self._nodes,
+            key,
+            value,
+            context=None,
+            if_unchanged=False,
+            if_absent=False,
+            content_type=None,
+            w=w,
+            r=r,
+        )
+        return await self._run(write)
 
     async def _run(self, operation: Operation[T]) -> T:
         transport = self._get_transport()

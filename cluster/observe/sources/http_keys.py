@@ -61,8 +61,15 @@ class HttpKeyStore:
         try:
             async with client:
                 if operation.kind == "put":
-                    result = await client.put(operation.key, operation.value, w=operation.w or None)
-                    finished = replace(operation, outcome="ok", siblings=result.siblings)
+                    result = await client.read_and_put(
+                        operation.key, operation.value, r=operation.r or None, w=operation.w or None
+                    )
+                    finished = replace(
+                        operation,
+                        outcome="ok",
+                        siblings=result.siblings,
+                        missed_read_quorum=result.missed_read_quorum,
+                    )
                 else:
                     result = await client.get(operation.key, r=operation.r or None)
                     values = tuple(map(format_stored_value, result.values))

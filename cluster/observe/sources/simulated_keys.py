@@ -57,7 +57,11 @@ def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOpe
             return replace(operation, outcome=outcome, values=values, replicas=replicas)
         case WriteResponse() as write if write.outcome == "ok":
             return replace(
-                operation, outcome="ok", replicas=write.replicas, siblings=write.siblings
+                operation,
+                outcome="ok",
+                replicas=write.replicas,
+                siblings=write.siblings,
+                missed_read_quorum=result.missed_read_quorum,
             )
         case WriteResponse() as write:
             outcome = "unknown" if write.outcome == "maybe written" else "failed"

@@ -127,7 +127,7 @@ class KeyOperation(Struct, frozen=True):
     missed: MissedWrite | None = None
     """The acknowledged write that a read didn't return, or None if there is no such write."""
     r: int = 0
-    """The read quorum, or 0 for the cluster's default."""
+    """The quorum of a read or of the read before a write, or 0 for the cluster's default."""
     w: int = 0
     """The write quorum, or 0 for the cluster's default."""
     increments: bool = False
@@ -138,6 +138,8 @@ class KeyOperation(Struct, frozen=True):
     """The values of the writes to the key that were still running when this operation finished."""
     step: int | None = None
     """The `StepState.serial` of the step that finished the operation, or None outside step mode."""
+    missed_read_quorum: bool = False
+    """Whether the read before a write failed, so that the write might have left older values."""
 
 
 class KeyStore(Protocol):
@@ -205,6 +207,11 @@ def describe_operation(operation: KeyOperation, max_value_chars: int = LABEL_CHA
             return f"The increment of {key} {via} was acknowledged."
         case "ok" if writing:
             value = truncate_label(operation.value, max_value_chars)
+            if operation.siblings > 1 and operation.missed_read_quorum:
+                return (
+                    f"Wrote {key} after a failed read and left {operation.siblings} siblings. "
+                    f'{replicas} acknowledged "{value}" {via}.'
+                )
             text = f'Wrote {key} = "{value}" {via}, acknowledged by {replicas}.'
             if operation.siblings > 1:
                 text += f" The key now has {counted(operation.siblings, 'sibling')}."

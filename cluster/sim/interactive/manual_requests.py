@@ -1,7 +1,8 @@
 """The reads and writes that a user makes in a running simulation.
 
 A put first reads the key and then writes with the context of that read, so it replaces the values
-that it saw. Each request goes to one node, once, and asks that node to trace it. Nothing here is
+that it saw. If that read fails, a put with its own write quorum reads that many replicas, as the
+client library does. Each request goes to one node, once, and asks that node to trace it. Nothing here is
 random, so the same requests at the same times give the same simulation after a rewind.
 """
 
@@ -51,7 +52,7 @@ class ManualRequest(Struct, frozen=True, tag="request"):
     key: bytes
     value: bytes = b""
     r: int = 0
-    """The quorum of a get, or 0 for the cluster's default, which the read before a put always uses."""
+    """The quorum of a get or of the read before a put, or 0 for the cluster's default."""
     w: int = 0
     """The write quorum, or 0 for the cluster's default."""
     increments: bool = False
@@ -89,6 +90,8 @@ class RequestResult(Struct, frozen=True):
     """The values of the unfinished writes to the same key."""
     step: int | None = None
     """The `StepState.serial` of the step that finished the request, or None outside step mode."""
+    missed_read_quorum: bool = False
+    """Whether the read before a put failed."""
 
 
 class _PendingRequest(Struct):
@@ -97,6 +100,7 @@ class _PendingRequest(Struct):
     at: int
     overlapped: int = 0
     write_sent: bool = False
+    missed_read_quorum: bool = False
 
 
 def stored_versions(world: World, query: ReplicaQuery) -> dict[NodeId, Versions]:
@@ -140,6 +144,13 @@ class ManualRequests:
             if request.kind == "get" or response is None or number not in self._sent:
                 self._finish(number, response)
                 return
+            pending = self._sent[number]
+            if not isinstance(response, ReadResponse) and not pending.missed_read_quorum:
+                pending.missed_read_quorum = True
+                if request.w and not request.increments:
+                    smaller = GetRequest(request.key, request.w, trace=False)
+                    call.request = world.ask(request.node, smaller, on_read)
+                    return
             # A write can succeed where a read can't. Without a context, it replaces nothing.
             context = response.versions.context if isinstance(response, ReadResponse) else {}
             put = PutRequest(
@@ -148,11 +159,11 @@ class ManualRequests:
             if request.increments:
                 write_id = derive_write_id(request.value) if request.value else None
                 put = UpdateRequest(request.key, CounterAdd(1), request.w, write_id=write_id)
-            self._sent[number].write_sent, call.prepares = world.takes(request.node), False
+            pending.write_sent, call.prepares = world.takes(request.node), False
             call.request = ask(request.node, put, lambda response: self._finish(number, response))
 
         world.after(TIMEOUT_US, lambda: self._finish(number, None))
-        get = GetRequest(request.key, request.r if is_get else 0, trace=is_get)
+        get = GetRequest(request.key, request.r, trace=is_get)
         call.request = (ask if is_get else world.ask)(request.node, get, on_read)
 
     def keep_facts_of(self, key: bytes) -> None:
@@ -204,6 +215,7 @@ class ManualRequests:
                 sent.overlapped,
                 writes,
                 step,
+                missed_read_quorum=sent.missed_read_quorum,
             )
         )
         self._world.after(LINGER_US, lambda: self._stop_tracking(request_id))

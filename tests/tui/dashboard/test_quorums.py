@@ -11,10 +11,11 @@ from cluster.config import SECOND
 from cluster.lab.cluster_file import load_or_save_replica_count
 from cluster.lab.lab_facts import LabError
 from cluster.observe.sources.simulated_keys import to_request, with_result
-from cluster.observe.view.key_operation import KeyOperation, Quorums
+from cluster.observe.view.key_operation import KeyOperation, Quorums, describe_operation
 from cluster.observe.view.model import ClusterView
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
+from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
 from masterless.cli.errors import CommandError
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster, see_text
@@ -61,6 +62,35 @@ def test_simulation_uses_the_chosen_replicas_and_quorums() -> None:
         watched.world.run(watched.world.now + SECOND // 2)
         counts.append(len(with_result(operation, watched.requests.take_results()[0]).replicas))
     assert counts == [3, 5, 1, 4]
+
+
+def overwrite(fault: str, *, r: int, w: int, wait_s: int) -> KeyOperation:
+    """Write a key, inject a fault, and write the key again through n1, which is a replica."""
+    setup = Setup(1, 5, rooms=0, answers_per_s=0, profile="interactive", partitions=8)
+    watched = InteractiveSim(setup)
+    watched.world.run(watched.world.now + 4 * SECOND)
+    watched.apply_action(to_request(0, KeyOperation("put", "cart", "C", NodeId("n1"))))
+    watched.world.run(watched.world.now + SECOND)
+    watched.apply_action(parse_fault(fault))
+    watched.world.run(watched.world.now + wait_s * SECOND)
+    operation = KeyOperation("put", "cart", "X", NodeId("n1"), r=r, w=w)
+    watched.apply_action(to_request(1, operation))
+    watched.world.run(watched.world.now + 12 * SECOND)
+    return with_result(operation, watched.requests.take_results()[-1])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("r", [1, 0])
+def test_write_on_an_isolated_replica_replaces_its_value(r: int) -> None:
+    write = overwrite("isolate n1", r=r, w=1, wait_s=1)
+    assert (write.outcome, write.siblings, write.missed_read_quorum) == ("ok", 1, r != 1)
+
+
+@pytest.mark.slow
+def test_siblings_from_a_failed_read_are_explained() -> None:
+    write = overwrite("split n1,n3", r=3, w=0, wait_s=6)
+    assert (write.outcome, write.siblings) == ("ok", 2)
+    assert "after a failed read" in describe_operation(write)
 
 
 @pytest.mark.parametrize(
