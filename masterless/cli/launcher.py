@@ -71,7 +71,7 @@ class DemoLauncher(Struct, frozen=True, kw_only=True):
         from tui.dashboard.reset import NextCluster
 
         launcher = self
-        result = launcher._run_cluster(listing, follows_reset=False)
+        result = launcher._run_cluster(listing, after_reset=None)
         while isinstance(result, NextCluster):
             shape, options = result.shape, launcher.options
             replicas = options.replicas if shape.architecture == "masterless" else None
@@ -79,11 +79,11 @@ class DemoLauncher(Struct, frozen=True, kw_only=True):
                 options, architecture=shape.architecture, nodes=shape.nodes, replicas=replicas
             )
             launcher = replace(self, options=options, appearance=result.appearance)
-            result = launcher._run_cluster(listing, follows_reset=True)
+            result = launcher._run_cluster(listing, after_reset=result)
         return result
 
     def _run_cluster(
-        self, listing: ClusterListing, *, follows_reset: bool
+        self, listing: ClusterListing, *, after_reset: NextCluster | None
     ) -> Activity | NextCluster | ExitStatus:
         from tui.app import run_demo
 
@@ -101,5 +101,5 @@ class DemoLauncher(Struct, frozen=True, kw_only=True):
                 listing=listing,
                 script=self.script,
                 may_hold=self.profile is None,
-                follows_reset=follows_reset,
+                after_reset=after_reset,
             )

@@ -6,13 +6,14 @@ from collections.abc import Callable
 from typing import Final
 
 from msgspec import Struct
+from textual.events import Key, Paste
 
 from cluster.config import ArchitectureName
 from cluster.observe.view.format import counted
 from tui.actions.commands import InvalidCommandError, ResetCluster
 from tui.draw.themes import AppearanceOptions
 
-NO_RESET: Final = ":reset works only in sim, an unscripted demo, and a talk's live Python Q & A."
+NO_RESET: Final = ":reset works only in sim, an unscripted demo or the live Q & A slide."
 
 
 class ClusterShape(Struct, frozen=True):
@@ -54,3 +55,5 @@ class NextCluster(Struct, frozen=True):
     shape: ClusterShape
     appearance: AppearanceOptions
     """The theme, glyphs and motion that the user last had."""
+    typed_ahead: list[Key | Paste] = []
+    """The input that has followed the command. The closing dashboard adds to it until it exits."""

@@ -9,7 +9,7 @@ from typing import Final
 
 from textual._keyboard_protocol import MODIFIER_FUNCTIONAL_KEYS
 from textual.app import App
-from textual.events import Event, Key
+from textual.events import Event, Key, Paste
 from textual.timer import Timer, TimerCallback
 
 from cluster.util.errors import ExitStatus
@@ -32,7 +32,25 @@ class FullScreenApp(App[int]):
         """Drop the press of a modifier key, so that no binding, screen or prompt receives it."""
         if isinstance(event, Key) and event.key.rpartition("+")[2] in MODIFIER_KEYS:
             return
-        await super().on_event(event)
+        if not (isinstance(event, Key | Paste) and self.try_take_input(event)):
+            await super().on_event(event)
+
+    def try_take_input(self, event: Key | Paste) -> bool:  # noqa: ARG002
+        """Handle typed input before any binding does, and return whether it was handled."""
+        return False
+
+    @property
+    def has_successor(self) -> bool:
+        """Whether another app follows this one, and reads the input that this one leaves unread."""
+        return False
+
+    async def stop_reading_input(self) -> None:
+        """Stop reading the terminal, and wait until all input so far is in the message queue."""
+        if self._driver is not None:
+            self._driver.disable_input()
+        # The driver posts its messages in this way, so this coroutine finishes after them.
+        last = asyncio.run_coroutine_threadsafe(asyncio.sleep(0), asyncio.get_running_loop())
+        await asyncio.wrap_future(last)
 
     def leave(self) -> None:
         """Stop everything that the app has started, and exit."""

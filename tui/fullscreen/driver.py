@@ -45,6 +45,7 @@ class TerminalDriver(LinuxDriver):
     def __init__(self, output: TerminalOutput, app: FullScreenApp, **options: Any) -> None:
         self._output = output
         self._fail = app.fail
+        self._has_successor = lambda: app.has_successor
         self._wants_terminal = False
         self._attached = False
         super().__init__(app, **options)
@@ -62,8 +63,17 @@ class TerminalDriver(LinuxDriver):
         self._detach()
 
     def disable_input(self) -> None:
-        if self._attached:
-            super().disable_input()
+        if not self._attached:
+            return
+        if not self._has_successor():
+            super().disable_input()  # This also discards the unread input.
+            return
+        signal.signal(signal.SIGWINCH, signal.SIG_DFL)
+        self._disable_mouse_support()
+        self.exit_event.set()
+        if self._key_thread is not None:
+            self._key_thread.join()
+        self.exit_event.clear()
 
     def close(self) -> None:
         self.stop_application_mode()  # Textual skips this call if the start fails halfway.

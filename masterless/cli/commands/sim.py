@@ -427,7 +427,8 @@ def _watch_simulations(
     from tui.dashboard.simulated_source import SimError
 
     setup = _setup_from_args(args) if link is None else link.setup
-    appearance, follows_reset = appearance_from_args(args), False
+    appearance = appearance_from_args(args)
+    after_reset: NextCluster | None = None
     smallest, largest = NODES
     while True:
         with exit_on_error(EXIT_FAILURE, SimError), serve_errors_as_command_errors():
@@ -439,7 +440,7 @@ def _watch_simulations(
                 appearance,
                 link,
                 reset_node_counts=range(max(smallest, args.replicas or 0), largest + 1),
-                follows_reset=follows_reset,
+                after_reset=after_reset,
             )
         if not isinstance(result, NextCluster):
             return result
@@ -449,7 +450,7 @@ def _watch_simulations(
         if _setup_from_args(args).effective_architecture != args.architecture:
             args.faults = None  # The schedule would overrule the user's choice.
         setup, appearance = _setup_from_args(args), result.appearance
-        link, follows_reset = None, True
+        link, after_reset = None, result
 
 
 def _build_trial_spec(args: argparse.Namespace, seed: int) -> TrialSpec:

@@ -6,10 +6,11 @@ from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
+from textual.events import Key
 
 import masterless
 from cluster.observe.view.model import ClusterView
-from tests.tui.headless import FakeHands, dashboard, see_cluster
+from tests.tui.headless import FakeHands, dashboard, see, see_cluster
 from tui.actions.commands import InvalidCommandError, ResetCluster, completions, parse_command
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.reset import NO_RESET, ClusterShape, NextCluster, ResetOffer
@@ -63,6 +64,31 @@ async def test_reset_keeps_the_theme_and_the_omitted_size():
         assert not app.state.closing
         app.command_line.run_command("reset majority")
     assert app.next_cluster == NextCluster(ClusterShape("majority", 5), LIGHT)
+
+
+def key_events(text: str) -> list[Key]:
+    names = {":": "colon", " ": "space", "\r": "enter"}
+    return [Key(names.get(character, character), character) for character in text]
+
+
+async def test_keys_during_a_reset_reach_the_next_dashboard_in_order():
+    first, second = resettable(), resettable()
+    async with first.run_test(size=(80, 24)) as pilot:
+        await see_cluster(pilot)
+        for event in key_events(":reset\r:reset maj"):
+            first.post_message(event)
+        await see(pilot, lambda: first.next_cluster is not None)
+    second.typed_ahead = first.next_cluster.typed_ahead
+    async with second.run_test(size=(80, 24)) as pilot:
+        for event in key_events("ority 4\rk"):
+            second.post_message(event)
+        await see(pilot, lambda: second.next_cluster is not None)
+    assert second.next_cluster.shape == ClusterShape("majority", 4)
+    assert [event.key for event in second.next_cluster.typed_ahead] == ["k"]
+
+
+def test_refusal_names_every_place_within_one_line():
+    assert len(NO_RESET) <= 72
 
 
 async def test_quitting_during_a_reset_starts_no_cluster():
