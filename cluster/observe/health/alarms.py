@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.order import rule_for
-from cluster.observe.health.problems.absent_nodes import check_member_states
+from cluster.observe.health.problems.nodes.absent_nodes import check_member_states
 from cluster.observe.view.model import ClusterView
 from cluster.values.observer.findings import Finding
 

@@ -11,35 +11,41 @@ from collections.abc import Iterable
 from typing import Final
 
 from cluster.observe.health.problems import (
-    absent_nodes,
-    agreement,
-    certificates,
     clients,
-    data,
-    disk_space,
     evidence,
     external,
-    failures,
     holds,
-    instability,
-    links,
     masters,
-    members,
-    network,
-    other_clusters,
-    replicas,
-    replication,
     request_errors,
     requests,
-    ring_options,
     room_code,
     rooms,
-    slow_nodes,
+    voters,
+)
+from cluster.observe.health.problems.connectivity import (
+    agreement,
+    certificates,
+    links,
+    network,
+    other_clusters,
     splits,
+)
+from cluster.observe.health.problems.nodes import (
+    absent_nodes,
+    failures,
+    instability,
+    members,
+    slow_nodes,
     startup,
     unread_nodes,
     versions,
-    voters,
+)
+from cluster.observe.health.problems.storage import (
+    data,
+    disk_space,
+    replicas,
+    replication,
+    ring_options,
 )
 from cluster.observe.health.rule import Rule
 from cluster.values.observer.findings import Finding

@@ -9,14 +9,14 @@ from cluster.config import TimeUs
 from cluster.observe.health.alarms import alarms, is_member_state
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.order import rule_for
+from cluster.observe.health.problems.connectivity.other_clusters import check_seeds
 from cluster.observe.health.problems.evidence import (
     format_first_and_n_more,
     single_point_of_failure_finding,
     unknown_replica_checks,
 )
-from cluster.observe.health.problems.instability import check_stability
-from cluster.observe.health.problems.other_clusters import check_seeds
-from cluster.observe.health.problems.slow_nodes import check_slow_nodes
+from cluster.observe.health.problems.nodes.instability import check_stability
+from cluster.observe.health.problems.nodes.slow_nodes import check_slow_nodes
 from cluster.observe.health.problems.voters import reason_to_wait_for_voters
 from cluster.observe.health.statements import drop_none, sorted_nodes
 from cluster.observe.health.verdict import verdict

@@ -14,7 +14,7 @@ from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import Incident
 from cluster.config import SECOND
 from cluster.facts.envelope import Fact
-from cluster.observe.health.problems.instability import instability_text
+from cluster.observe.health.problems.nodes.instability import instability_text
 from cluster.observe.recording.failed_requests import FailureCollector
 from cluster.observe.state.incident_accounts import account_of
 from cluster.observe.state.nodes.stability import (

@@ -13,7 +13,7 @@ from cluster.observe.details.detail_labels import display_label
 from cluster.observe.health.advice import advice_steps
 from cluster.observe.health.advice_step import applicable_steps
 from cluster.observe.health.findings import assess_health
-from cluster.observe.health.problems.replication import REPLICA_ALARMS
+from cluster.observe.health.problems.storage.replication import REPLICA_ALARMS
 from cluster.observe.health.restarts import serves_despite_failures
 from cluster.observe.health.verdict import finding_age_text, verdict
 from cluster.observe.polling.grouping import group_pairs

@@ -12,10 +12,10 @@ from cluster.analysis.incidents.model import Incident, one_incident_per_node
 from cluster.observe.health.advice import operator_advice
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.next_steps import full_finding_text
-from cluster.observe.health.problems.agreement import ring_digests
 from cluster.observe.health.problems.clients import Outcome
+from cluster.observe.health.problems.connectivity.agreement import ring_digests
 from cluster.observe.health.problems.evidence import shortfall_text
-from cluster.observe.health.problems.instability import check_stability
+from cluster.observe.health.problems.nodes.instability import check_stability
 from cluster.observe.health.problems.requests import describe_disk_failure
 from cluster.observe.health.restarts import failure_notes, predict_stop_impact, stop_caveats
 from cluster.observe.health.verdict import verdict

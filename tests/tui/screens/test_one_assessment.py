@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.observe.health.findings import assess_health, run_health_checks
-from cluster.observe.health.problems.unread_nodes import nodes_with_failing_api
+from cluster.observe.health.problems.nodes.unread_nodes import nodes_with_failing_api
 from cluster.observe.health.secrets import find_secret_mismatch
 from cluster.observe.state.data.losses import nodes_with_lost_data
 from tests.tui.observed_cluster import D, ObservedCluster

@@ -13,7 +13,7 @@ from typing import Final, Literal, NamedTuple
 
 from cluster.analysis.percentages import format_percent
 from cluster.config import SECOND
-from cluster.observe.health.problems.network import nodes_without_tcp_quorum
+from cluster.observe.health.problems.connectivity.network import nodes_without_tcp_quorum
 from cluster.observe.health.refusals import (
     SPAN_US,
     MeasuredFailures,

@@ -9,7 +9,7 @@ from typing import Final
 
 from cluster.observe.health.absences import absence_predicate
 from cluster.observe.health.problems.clients import client_effect
-from cluster.observe.health.problems.discards import discard_advice
+from cluster.observe.health.problems.storage.discards import discard_advice
 from cluster.observe.health.problems.voters import blocked_election_finding
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import drop_none, info_finding, sorted_nodes

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from cluster.config import SECOND
 from cluster.observe.health.advice_step import AdviceStep, Case
-from cluster.observe.health.problems.absent_nodes import (
+from cluster.observe.health.problems.nodes.absent_nodes import (
     killed_in_demo,
 )
 from cluster.observe.health.rule import Rule

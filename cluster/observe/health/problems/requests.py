@@ -7,14 +7,14 @@ from typing import Final
 
 from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.incidents import request_rate_finding
-from cluster.observe.health.problems.absent_nodes import (
+from cluster.observe.health.problems.clients import client_effect
+from cluster.observe.health.problems.nodes.absent_nodes import (
     member_state_text,
     unhealthy_nodes_by_state,
 )
-from cluster.observe.health.problems.clients import client_effect
-from cluster.observe.health.problems.data import COPYING_US, check_availability
 from cluster.observe.health.problems.request_errors import error_reasons
 from cluster.observe.health.problems.room_code import check_room_code
+from cluster.observe.health.problems.storage.data import COPYING_US, check_availability
 from cluster.observe.health.refusals import SPAN_US, currently_failing_nodes, measured_failures
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.secrets import find_secret_mismatch

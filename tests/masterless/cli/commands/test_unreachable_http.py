@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import SnapshotTaken
-from cluster.observe.health.problems.unread_nodes import api_failure_text
+from cluster.observe.health.problems.nodes.unread_nodes import api_failure_text
 from cluster.observe.health.verdict import verdict
 from cluster.runtime.clock import now
 from cluster.runtime.http_api.http_client import HANGS, OVERLOADED, REFUSES

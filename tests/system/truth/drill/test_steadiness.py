@@ -10,7 +10,7 @@ from cluster.config import SECOND
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.advice import advice_steps
 from cluster.observe.health.findings import assess_health
-from cluster.observe.health.problems import instability
+from cluster.observe.health.problems.nodes import instability
 from cluster.observe.view.model import ClusterView
 from cluster.values.snapshot import PathProblem
 from masterless.cli.text.status_report import build_status, predict_outage

@@ -15,7 +15,7 @@ from cluster.observe.details.node_detail import summarize_node
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.cluster_state import cluster_state
 from cluster.observe.health.findings import health_findings
-from cluster.observe.health.problems.agreement import FRESH_US
+from cluster.observe.health.problems.connectivity.agreement import FRESH_US
 from cluster.sim.faults import TimedFault
 from cluster.sim.interactive.commands import Setup
 from cluster.values.fault_actions import parse_fault, toggle_if_repeated

@@ -7,14 +7,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.observe.health.problems.agreement import (
+from cluster.observe.health.problems.connectivity.agreement import (
     FRESH_US,
     JOINING_US,
     first_start,
     nodes_with_minority_ring,
     ring_digests,
 )
-from cluster.observe.health.problems.unread_nodes import nodes_with_failing_api
+from cluster.observe.health.problems.nodes.unread_nodes import nodes_with_failing_api
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding
 from cluster.observe.health.symptoms import Symptom

@@ -11,7 +11,7 @@ from functools import partial
 from itertools import chain
 from typing import Final, NamedTuple
 
-from cluster.observe.health.problems.slow_nodes import reports_stalls, timing_of
+from cluster.observe.health.problems.nodes.slow_nodes import reports_stalls, timing_of
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
 from cluster.observe.health.symptoms import Symptom

@@ -8,14 +8,14 @@ from typing import Final
 
 from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.incidents import split_sides_text
-from cluster.observe.health.problems.absent_nodes import (
+from cluster.observe.health.problems.clients import client_effect
+from cluster.observe.health.problems.masters import term_suffix
+from cluster.observe.health.problems.nodes.absent_nodes import (
     cut_off_nodes,
     member_state_text,
     unexplained_states,
 )
-from cluster.observe.health.problems.clients import client_effect
-from cluster.observe.health.problems.masters import term_suffix
-from cluster.observe.health.problems.slow_nodes import STALL_CAUSES, reports_stalls
+from cluster.observe.health.problems.nodes.slow_nodes import STALL_CAUSES, reports_stalls
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
 from cluster.observe.health.statements import info_finding, sorted_nodes

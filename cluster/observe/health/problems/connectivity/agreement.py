@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.observe.health.absences import absences_text, known_absence, still_degraded_text
 from cluster.observe.health.incidents import suspicions_text
-from cluster.observe.health.problems.splits import lone_node_advice
+from cluster.observe.health.problems.connectivity.splits import lone_node_advice
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.silent_nodes import peerless_node_finding
 from cluster.observe.health.statements import info_finding, sorted_nodes

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.client.network.routing import silence_causes
 from cluster.observe.health.absences import absences_text, down_or_unreachable, known_absence
 from cluster.observe.health.advice_step import AdviceStep, Case
-from cluster.observe.health.problems.unread_nodes import nodes_with_failing_api
+from cluster.observe.health.problems.nodes.unread_nodes import nodes_with_failing_api
 from cluster.observe.health.problems.voters import departed_voters
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import sorted_nodes

@@ -12,7 +12,7 @@ from typing import Final
 
 from cluster.config import SECOND
 from cluster.observe.health.advice_step import own_steps
-from cluster.observe.health.problems.slow_nodes import STALL_CAUSES
+from cluster.observe.health.problems.nodes.slow_nodes import STALL_CAUSES
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding, sorted_nodes
 from cluster.observe.health.symptoms import Symptom

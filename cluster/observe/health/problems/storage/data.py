@@ -9,8 +9,8 @@ from typing import Final
 
 from cluster.analysis.percentages import format_percent
 from cluster.observe.health.advice_step import AdviceStep, Case
-from cluster.observe.health.problems.absent_nodes import absence_advice, keeper_advice
 from cluster.observe.health.problems.clients import client_effect
+from cluster.observe.health.problems.nodes.absent_nodes import absence_advice, keeper_advice
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding, sorted_nodes
 from cluster.observe.health.symptoms import Symptom

@@ -1,0 +1,1 @@
+"""Problems of the stored data: lost writes, missing replicas, disk space and the ring's options."""
