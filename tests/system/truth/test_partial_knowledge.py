@@ -79,7 +79,7 @@ def test_request_from_before_the_last_stream_opened_is_no_example() -> None:
 def test_partitions_that_fallbacks_serve_are_not_below_quorum() -> None:
     observer = LateObserver(Schedule([("kill", "n2"), ("kill", "n5"), 4]))
     text = overview(Scene(observer.dashboard(), observer.now))
-    assert "Clients can read and write" in text
+    assert "Clients can write and read existing keys" in text
     assert text.count("need a fallback") == 2
 
 
