@@ -267,7 +267,8 @@ def show_page(markdown: str, prog: str, page_name: str = "") -> None:
 
 def adapt_for_terminal(text: str, prog: str, page_name: str = "") -> str:
     """Adapt the text of a manual page for display in a terminal. Links become `help` commands, and
-    `./demo.sh` becomes `prog`. `page_name` is the name of the page.
+    `./demo.sh` becomes `prog`, except where the text names the script itself. `page_name` is the name
+    of the page.
     """
 
     def replace_link(link: re.Match[str]) -> str:
@@ -280,7 +281,8 @@ def adapt_for_terminal(text: str, prog: str, page_name: str = "") -> str:
         return f"{label} (`{prog} help {page}`)" if page else label
 
     text = re.sub(r"^<!--.*?-->$", "", text, flags=re.MULTILINE)
-    return re.sub(f"{_CODE_BLOCK}|{LINK}", replace_link, text).replace("./demo.sh", prog)
+    text = re.sub(f"{_CODE_BLOCK}|{LINK}", replace_link, text)
+    return re.sub(r"\./demo\.sh(?!`)", lambda _: prog, text)
 
 
 # --- completion ------------------------------------------------------------------------------------

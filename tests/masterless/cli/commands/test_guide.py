@@ -118,6 +118,11 @@ def test_links_become_the_command_that_shows_the_linked_page() -> None:
     assert adapt_for_terminal(text, "m", "concepts/quorum") == shown
 
 
+def test_the_name_of_the_script_stays_where_it_is_no_command() -> None:
+    text = "`./demo.sh` needs no installation.\n```sh\n./demo.sh\n```"
+    assert adapt_for_terminal(text, "m") == "`./demo.sh` needs no installation.\n```sh\nm\n```"
+
+
 @pytest.mark.slow
 def test_misspelled_argument_gets_a_suggestion(
     capsys: pytest.CaptureFixture[str],
