@@ -10,18 +10,17 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from cluster.observe.view.names import TABS_BY_NAME
 from cluster.sim.interactive.links import (
     MAY_DIFFER,
     ReplayLink,
     ReplayLinkError,
-    parse_link,
     replay_notice_text,
 )
 from cluster.sim.workers import WORKER_FACTORY, WorkerHandle
 from masterless.site.bridge import PROGRESS_FILE, Page, PageDriver, PageMessage, WebWorker
 from masterless.site.cluster_app import FRONT_PAGE, PageClusterApp
 from masterless.site.page_app import DASHBOARD, LESSON_LIST, PageApp
+from masterless.site.shared_links import parse_page_link
 from tui.dashboard.simulated_source import SESSION
 from tui.draw.themes import AppearanceOptions
 
@@ -74,25 +73,35 @@ class Site:
     def _create_app(self, fragment: str) -> PageApp:
         view = fragment.rstrip(punctuation)
         run = "" if view in (LESSON_LIST, DASHBOARD) else fragment
-        link = (view != DASHBOARD and self._kept_step(run)) or self._parse_fragment(run)
+        kept = None if view == DASHBOARD else self._kept_step(run)
+        link = kept or self._parse_fragment(run)
         appearance = AppearanceOptions(motion=self._visit.motion)
         if link.lesson:
             from masterless.site.tutorial import create_tutorial
 
             app = create_tutorial(self._page, link.lesson, appearance)
         else:
-            app = PageClusterApp(link, self._visit.fingerprint, appearance, run)
+            app = PageClusterApp(
+                link, self._visit.fingerprint, appearance, run, is_kept_step=kept is not None
+            )
         app.attach(self._page)
         if view in (LESSON_LIST, DASHBOARD):
             app.try_navigate(view)
         return app
 
-    def _navigate(self, fragment: str) -> None:
-        """Follow Back, Forward or an edited address, without restarting Python."""
+    def _navigate(self, fragment: str, *, is_entered: bool) -> None:
+        """Follow Back, Forward or an entered address, without restarting Python.
+
+        Back and Forward return to a run as the visitor left it. An entered link opens what it names,
+        even if the current run came from that link or has shared it.
+        """
         app, self._page.fragment = self.app, None
+        starts_again = is_entered and _names_a_run(fragment)
+        if starts_again:
+            self._page.keep_place(fragment, "")
         if app is None or app.state.closing or app.is_replaced:
             self._destination = fragment
-        elif app.try_navigate(fragment):
+        elif not starts_again and app.try_navigate(fragment):
             app.state.request_repaint()
         else:
             self._destination, app.is_replaced = fragment, True
@@ -100,7 +109,7 @@ class Site:
     def _kept_step(self, fragment: str) -> ReplayLink | None:
         """Return the link to the step at which the visitor left a fragment's experiments."""
         with suppress(ReplayLinkError):
-            link = parse_link(f"#{self._page.places.get(fragment, '')}", TABS_BY_NAME)
+            link = parse_page_link(self._page.places.get(fragment, ""))
             if link.tour is not None:
                 return link
         return None
@@ -109,7 +118,7 @@ class Site:
         if not fragment:
             return FRONT_PAGE
         try:
-            link = parse_link(f"#{fragment}", TABS_BY_NAME)
+            link = parse_page_link(fragment)
         except ReplayLinkError as error:
             self._page.send("warning", text=f"The link is invalid: {error}. This is a new run.")
             return FRONT_PAGE
@@ -130,8 +139,8 @@ class Site:
             self._page.picture_size = message.size
         if message.type == "progress":  # Another tab has completed a lesson.
             PROGRESS_FILE.write_text(message.text, "utf-8")
-        if message.type == "navigate":
-            self._navigate(message.text)
+        if message.type in ("navigate", "open"):
+            self._navigate(message.text, is_entered=message.type == "open")
         if message.type == "reply" and message.job in self._page.replies:
             self._page.replies[message.job].put_nowait(message)
         if app is None or not app.is_running or not isinstance(driver := app._driver, PageDriver):
@@ -145,3 +154,10 @@ class Site:
         elif message.type == "button" and not app.state.closing:
             app.state.dirty = True
             app.call_later(app.press_button, message.text)
+
+
+def _names_a_run(fragment: str) -> bool:
+    try:
+        return bool(fragment) and not parse_page_link(fragment).lesson
+    except ReplayLinkError:
+        return False

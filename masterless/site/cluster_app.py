@@ -42,6 +42,7 @@ from masterless.site.content import (
 from masterless.site.controls import control_groups
 from masterless.site.data_loss import explain_loss, find_lost_write
 from masterless.site.experiment_player import ExperimentPlayer, StepPlace
+from masterless.site.fast_forward import opening, skipping
 from masterless.site.link_replay import LinkReplay
 from masterless.site.page_app import DASHBOARD, LESSON_LIST, PageApp, page_diagram
 from masterless.site.page_source import PageSource
@@ -103,10 +104,14 @@ class PageClusterApp(PageApp):
         simulator_hash: str,
         appearance: AppearanceOptions,
         fragment: str = "",
+        *,
+        is_kept_step: bool = False,
     ) -> None:
         self._link, is_front_page = link, link is FRONT_PAGE
-        self._awaits_link = link.tour is not None or link.stage > 0
+        self._awaits_link = link.tour is not None or (link.stage > 0 and link.until > 0)
         """Whether the link's step or stage has yet to be opened."""
+        self._fast_forward = None if is_front_page else opening(link, is_kept_step=is_kept_step)
+        """The way to the link's first moment or to the end of a skipped replay, until it is reached."""
         link = start_of_tour(link)
         self.simulation = LocalSimulation(
             link, is_seeking=lambda: bool(self.source.rewinding_to), is_paused=self._is_link_paused
@@ -167,9 +172,18 @@ class PageClusterApp(PageApp):
         if self._awaits_link and self.source.is_at_shared_moment:
             self._open_step_or_stage()
         self.player.update()
+        if self._fast_forward is not None and self._has_arrived():
+            self._fast_forward = None
+            self.state.request_repaint()
         if not (self._awaits_link or self.state.closing or self.is_replaced):
             self._keep_place()
         super().tick()
+
+    def _has_arrived(self) -> bool:
+        source = self.source
+        is_pause_due = 0 < source.pauses_at <= source.now
+        is_on_the_way = source.rewinding_to or is_pause_due or self.player.is_returning
+        return bool(source.began) and not is_on_the_way
 
     def _open_step_or_stage(self) -> None:
         self._awaits_link, tour, scene = False, self._link.tour, self._present_scene()
@@ -231,12 +245,13 @@ class PageClusterApp(PageApp):
         if self._lesson_list is not None:
             return lesson_list_status(self.menu)
         status = super().status(scene, offers)
-        is_opening = bool(self.source.rewinding_to) or self._awaits_link
-        status = replace(status, live=bool(status.verdict) and not is_opening)
+        status = replace(status, picture="diagram" if self.shows_diagram else "terminal")
+        if self._fast_forward is not None:
+            return self._fast_forward.status(status, self.source.now)
+        status = replace(status, live=bool(status.verdict) and not self.source.rewinding_to)
         status = replace(status, notice=self._page_notice(scene, status.notice))
         if self.player.is_playing:
             return self.player.status(scene)
-        status = replace(status, picture="diagram" if self.shows_diagram else "terminal")
         if scene.walk is not None and self.state.selection.screen == "overview":
             return walk_status(scene, scene.walk, status)
         if scene.stepping is not None:
@@ -273,8 +288,6 @@ class PageClusterApp(PageApp):
         """Add the progress of a link to the dashboard's notice, or else announce a removal."""
         if (replay := self._playing_link()) is not None:
             return f"{replay_progress(replay, is_paused=self._is_link_paused())} {notice}".strip()
-        if self.source.rewinding_to and self._link.until:
-            return f"Opening the shared moment: {self.source.state().rewind_progress:.0%}"
         if self.shows_diagram and scene.walk is None:
             return notice or removal_text(scene)
         return notice
@@ -286,7 +299,7 @@ class PageClusterApp(PageApp):
             return highlight_data(card, copies)
         where = copies.caption.text if self.shows_diagram else ""
         if self.source.is_at_shared_moment:
-            return highlight_data(waiting_card(where), copies)
+            return highlight_data(waiting_card(where, self._link), copies)
         if (replay := self._playing_link()) is not None:
             return highlight_data(replay_card(replay, where), copies)
         if not self.shows_diagram and self.state.selection.screen == "compare":
@@ -338,6 +351,7 @@ class PageClusterApp(PageApp):
             end = replay.skip()
             self.feed.playback.apply_command("live", self.feed.live_time())
             source.rewinding_to = source.pauses_at = source.pauses_at or end
+            self._fast_forward = skipping(source.now, source.pauses_at)
         else:
             return False
         return True
@@ -408,6 +422,8 @@ class PageClusterApp(PageApp):
         session, scene = self.simulation.session, self._present_scene()
         if (place := self.player.place) is not None:
             return step_link(session, place)
+        if self._fast_forward is not None and (self._awaits_link or self.player.is_returning):
+            return self._link
         link = moment_link(session, scene, has_hold=bool(self.experiments.progress.timers))
         screen = self.state.selection.screen
         tab = next((name for name in TABS_BY_NAME if TABS_BY_NAME[name] == screen), "")

@@ -10,6 +10,7 @@ from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.liveness import has_exited
 from cluster.observe.view.format import capitalized, joined, singular_or_plural
 from cluster.observe.wording.stage_text import stage_headline
+from cluster.sim.interactive.links import ReplayLink
 from masterless.site.content import (
     Card,
     PageButton,
@@ -72,10 +73,9 @@ def removal_text(scene: Scene) -> str:
     return ""
 
 
-def waiting_card(where: str) -> Card:
-    return plain_card(
-        SHARED, where, "The run waits at the moment that was shared.", caption=CAPTION
-    )
+def waiting_card(where: str, link: ReplayLink) -> Card:
+    moment = "the moment that was shared" if link.until else "the end of the replay"
+    return plain_card(SHARED, where, f"The run waits at {moment}.", caption=CAPTION)
 
 
 def replay_progress(replay: LinkReplay, *, is_paused: bool) -> str:

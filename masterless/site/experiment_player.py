@@ -63,6 +63,7 @@ _REPORTS_US: Final = 500 * MS
 _CLEANUP_US: Final = 3 * SECOND
 """Longest wait until a node has deleted the copy of a hint that it has delivered."""
 _FRAME_S: Final = 0.05
+_MISSING_STEP: Final = "The link names a step that doesn't exist, so this is an earlier step."
 _LEAVE: Final = ButtonGroup(
     "leave", "Leave", "actions", (PageButton("skip", "Explore on your own"),)
 )
@@ -116,6 +117,10 @@ class ExperimentPlayer:
     def _run(self) -> Run:
         assert self._progress.run is not None
         return self._progress.run
+
+    @property
+    def is_returning(self) -> bool:
+        return self._goal is not None
 
     @property
     def place(self) -> StepPlace | None:
@@ -235,6 +240,8 @@ class ExperimentPlayer:
         if button := self._button_towards_goal(page):
             self._index += 1
             return button
+        if self._goal is not None and self._goal.legs != self._tour.legs:
+            self._app.page.send("warning", text=_MISSING_STEP)
         self._goal, self._choice = None, asyncio.get_running_loop().create_future()
         self._app.state.request_repaint()
         return await self._choice
@@ -377,9 +384,6 @@ class ExperimentPlayer:
         )
 
     def _waiting_card(self, scene: Scene) -> Card:
-        if self._goal is not None:
-            progress = f"{len(self._pages)} of {self._goal.steps} steps have been repeated."
-            return plain_card("Opening the step…", progress)
         run = self._run
         caption = run.wait.caption if run.made_moves and not self._progress.shows_summary else None
         return self._card(caption, scene, is_onset=self._awaits_onset or not run.made_moves)

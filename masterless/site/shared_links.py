@@ -8,13 +8,28 @@ from msgspec.structs import replace
 
 from cluster.client.demo_key.writer import WriterOrder
 from cluster.config import SECOND
-from cluster.sim.interactive.links import ReplayLink
+from cluster.observe.view.names import TABS_BY_NAME
+from cluster.sim.interactive.links import ReplayLink, ReplayLinkError, parse_link
 from cluster.sim.interactive.session import WatchSession
 from masterless.site.experiment_player import StepPlace
+from tui.dashboard.demo.experiments import EXPERIMENTS
+from tui.dashboard.demo.introduction import INTRODUCTIONS
 from tui.scene import Scene
 
 LEAD_IN_US: Final = 2 * SECOND
 """Simulated time for which a replay runs before its first action."""
+
+
+def parse_page_link(fragment: str) -> ReplayLink:
+    """Parse a fragment without its `#`. Raise `ReplayLinkError` if the page can't open it."""
+    link = parse_link(f"#{fragment}", TABS_BY_NAME)
+    known = dict.fromkeys(each.name for each in (*INTRODUCTIONS, *EXPERIMENTS))
+    for name in link.tour.experiments if link.tour is not None else ():
+        if name not in known:
+            raise ReplayLinkError(
+                f"there is no experiment {name!r} (the experiments are {', '.join(known)})"
+            )
+    return link
 
 
 def step_link(session: WatchSession, place: StepPlace) -> ReplayLink:

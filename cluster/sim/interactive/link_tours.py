@@ -31,8 +31,9 @@ class Tour(Struct, frozen=True):
     """The experiments that the visitor had finished before."""
 
     @property
-    def steps(self) -> int:
-        return sum(leg.steps for leg in self.legs)
+    def experiments(self) -> tuple[str, ...]:
+        """Every name of an experiment that the link has."""
+        return (*(leg.experiment for leg in self.legs), *self.seen)
 
 
 def format_tour(tour: Tour) -> dict[str, str]:

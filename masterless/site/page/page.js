@@ -6,6 +6,7 @@
 const WORKER = new URL("worker.js", document.currentScript.src);
 const PROGRESS_KEY = `masterless-lessons:${new URL(".", location).pathname}`;
 const PLACES_KEY = `masterless-places:${new URL(".", location).pathname}`;
+const VISITED = "visited"; // The state of a history entry that the page has shown. A newly entered address has none.
 const settings = JSON.parse(document.body.dataset.settings);
 const isTouch = matchMedia("(pointer: coarse)").matches;
 const jobs = new Map();
@@ -55,8 +56,8 @@ function showStatus({ status }) {
 
 function showLocation({ text, is_new }) {
   const url = text ? `#${text}` : location.pathname + location.search;
-  if (is_new) history.pushState(null, "", url);
-  else history.replaceState(null, "", url);
+  if (is_new) history.pushState(VISITED, "", url);
+  else history.replaceState(VISITED, "", url);
 }
 
 function keepCopies({ blobs }) {
@@ -156,7 +157,7 @@ async function start() {
   addEventListener("storage", ({ key }) => key === PROGRESS_KEY && send({ type: "progress", text: storedProgress() }));
   addEventListener("hashchange", () => {
     if (document.body.dataset.state === "failed") location.reload();
-    else send({ type: "navigate", text: location.hash.slice(1) });
+    else send({ type: history.state === VISITED ? "navigate" : "open", text: location.hash.slice(1) });
   });
 }
 

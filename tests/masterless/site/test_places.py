@@ -7,9 +7,10 @@ import asyncio
 import pytest
 
 from cluster.config import SECOND
-from cluster.sim.interactive.links import parse_link
+from cluster.sim.interactive.links import ReplayLinkError, parse_link
 from cluster.sim.simulator import START
 from masterless.site import cluster_app, cluster_cards, experiment_player
+from masterless.site.content import PageStatus
 from masterless.site.pictures import arrivals
 from tests.masterless.site.drawing import drawn_values
 from tests.masterless.site.test_experiments import Shown, read_step, read_steps, turn_page
@@ -17,6 +18,12 @@ from tests.masterless.site.visit import MILK, Visit, visiting
 from tests.masterless.site.visit import outside_a_browser as outside_a_browser
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+STORY = f"{MILK}&answers_per_s=0&do=6+split+n4&do=7+heal&do=12+kill+n2"
+TOUR = (
+    "#partitions=8&rooms=0&answers_per_s=0&profile=interactive"
+    "&do=4.2+writer+write&do=6+writer+pause&tour=1,"
+)
 
 
 @pytest.fixture(autouse=True)
@@ -173,6 +180,99 @@ async def test_the_replay_of_an_earlier_link_can_be_skipped() -> None:
         await visit.press("skip replay")
         await visit.until(lambda: visit.offers("resume run"))
         assert visit.stored_values("cart")["n2"] == "tea"
+
+
+def assert_only_progress(statuses: list[PageStatus], label: str) -> None:
+    """Check that the statuses have one card, no buttons, and a percentage that never falls."""
+    assert statuses
+    assert {status.notice.partition(":")[0] for status in statuses} == {label}
+    assert all((status.card, status.groups) == (statuses[0].card, ()) for status in statuses)
+    percentages = [int(status.notice.split()[-1].rstrip("%")) for status in statuses]
+    assert percentages == sorted(percentages)
+
+
+async def test_a_skipped_replay_and_its_shared_moment_show_only_their_progress() -> None:
+    async with visiting(STORY) as visit:
+        await visit.until(lambda: visit.offers("skip replay"))
+        app = visit.cluster
+        app.press_button("skip replay")
+        # A fast machine can finish before the next frame.
+        assert_only_progress([app.status(app.displayed_scene(), [])], "Skipping the replay")
+        await visit.until(lambda: visit.offers("resume run"))
+        assert "was shared" not in str(visit.status.card)
+        link = await visit.share()
+    async with visiting(link) as receiver:
+        assert receiver.offers("resume run")
+        opening = [status for status in receiver.statuses if not status.live]
+        assert_only_progress(opening, "Opening the shared run")
+
+
+async def test_the_return_to_a_step_shows_only_its_progress() -> None:
+    async with visiting() as visit:
+        await read_steps(visit, "kill", 3)
+        places = visit.places
+    async with visiting("", places) as reloaded:
+        step = await read_step(reloaded)
+        before = [status for status in reloaded.statuses if status.card != step.card]
+        assert_only_progress(before, "Returning to your step")
+        assert not reloaded.warning
+
+
+async def test_a_pasted_link_opens_its_moment_but_back_keeps_the_run() -> None:
+    async with visiting(f"{STORY}&at=8") as visit:
+        link, app = await visit.share(), visit.cluster
+        visit.history[-1] = link
+        await visit.press("skip replay")
+        await visit.until(lambda: visit.offers("resume run"))
+        visit.enter_address("lessons")
+        await visit.until(lambda: visit.status.mode == "list")
+        visit.go_back()
+        await visit.until(lambda: visit.offers("resume run"))
+        assert visit.cluster is app
+        visit.enter_address("lessons")
+        await visit.until(lambda: visit.status.mode == "list")
+        visit.enter_address(link)
+        await visit.until(lambda: visit.offers("resume run"))
+        assert visit.cluster.source.now == parse_link(f"#{link}").until
+        assert "n2" in visit.stored_values("cart")
+
+
+async def test_a_pasted_link_opens_its_step_instead_of_a_later_one() -> None:
+    async with visiting() as visit:
+        ((link, step),) = await share_steps(visit, "kill", 1)
+        await turn_page(visit)
+        await read_step(visit)
+        visit.enter_address("lessons")
+        await visit.until(lambda: visit.status.mode == "list")
+        visit.enter_address(link)
+        assert await read_step(visit) == step
+
+
+@pytest.mark.parametrize("steps", ["hnit,2", "hint,1,hnit,1", "hint,1&seen=hnit"])
+async def test_a_link_with_an_unknown_experiment_names_it(steps: str) -> None:
+    async with visiting(TOUR + steps) as visit:
+        assert "no experiment 'hnit'" in visit.warning
+
+
+@pytest.mark.parametrize(
+    "steps", ["hint,1,fork,1", pytest.param("join,99", marks=pytest.mark.long)]
+)
+async def test_a_link_to_a_missing_step_says_so(steps: str) -> None:
+    async with visiting(TOUR + steps) as visit:
+        await read_step(visit)
+        assert "step that doesn't exist" in visit.warning
+
+
+async def test_a_stage_without_a_moment_is_ignored() -> None:
+    async with visiting(f"{MILK}&answers_per_s=0&stage=2") as visit:
+        await visit.until(lambda: visit.offers("kill"))
+
+
+@pytest.mark.parametrize("link", ["#len=99&seed=1", "#seed=1&seed=2", "#at=9&until=8"])
+def test_the_message_for_an_invalid_link_has_no_markup(link: str) -> None:
+    with pytest.raises(ReplayLinkError) as raised:
+        parse_link(link)
+    assert "`" not in str(raised.value)
 
 
 async def read_lesson(visit: Visit, pages: int) -> None:

@@ -42,6 +42,7 @@ class Visit:
         self.diagram = ""
         self.diagrams: list[str] = []
         self.shared = ""
+        self.warning = ""
         settings = browser.PageSettings(
             fragment, "", SIZES[1], progress="", motion=False, places=places
         )
@@ -65,6 +66,8 @@ class Visit:
             self.places = message["text"]
         elif message["type"] == "share":
             self.shared = message["text"]
+        elif message["type"] == "warning":
+            self.warning = message["text"]
         elif message["type"] == "location":
             if not message["is_new"]:
                 self.history.pop()
@@ -105,6 +108,10 @@ class Visit:
     def go_back(self) -> None:
         self.history.pop()
         self.send("navigate", self.history[-1])
+
+    def enter_address(self, fragment: str) -> None:
+        self.history.append(fragment)
+        self.send("open", fragment)
 
     async def play_until(self, seconds: float) -> None:
         """Simulate as fast as possible, and then stop the time."""
