@@ -13,18 +13,19 @@ from tests.policy.changed import COVERED_SOURCES, MIRRORS, ROOT, changed_since, 
 SYSTEM_SUITES = sorted(
     str(path.parent.relative_to(ROOT)) for path in ROOT.glob("tests/system/*/__init__.py")
 )
-SYSTEM = " ".join(SYSTEM_SUITES)
+END_TO_END = "tests/system/test_end_to_end.py"
+CROSSING = " ".join([*SYSTEM_SUITES, END_TO_END, "tests/compat"])
 
 
 @pytest.mark.parametrize(
     ("changed", "expected"),
     [
-        ("cluster/protocol/store/ring.py", f"tests/cluster/protocol/store {SYSTEM}"),
-        ("cluster/node/node.py", f"tests/cluster/node {SYSTEM}"),
-        ("cluster/lab/beam/revision.py", f"tests/masterless/mix {SYSTEM}"),
+        ("cluster/protocol/store/ring.py", f"tests/cluster/protocol/store {CROSSING}"),
+        ("cluster/node/node.py", f"tests/cluster/node {CROSSING}"),
+        ("cluster/lab/beam/revision.py", f"tests/masterless/mix {CROSSING}"),
         (
             "tui/screens/overview/overview.py",
-            "tests/system/real tests/system/truth tests/tui/screens/overview",
+            f"tests/system/real {END_TO_END} tests/system/truth tests/tui/screens/overview",
         ),
         ("masterless/site/build.py", "tests/masterless/site"),
         (
@@ -33,16 +34,24 @@ SYSTEM = " ".join(SYSTEM_SUITES)
         ),
         (
             "masterless/adapters/redis/client.py cluster/observe/polling/poller.py",
-            f"tests/cluster/observe/polling tests/masterless/adapters {SYSTEM}",
+            f"tests/cluster/observe/polling tests/masterless/adapters {CROSSING}",
         ),
-        ("talk/slides/deck.md docs/teaching/talk.md", "tests/docs tests/talk"),
+        (
+            "talk/slides/deck.md docs/teaching/talk.md",
+            f"tests/compat tests/docs {END_TO_END} tests/talk",
+        ),
+        ("docs/reference/http-api.md", "tests/docs tests/system"),
+        ("masterless/__init__.py", "tests/masterless tests/system"),
+        ("tests/system/truth/judges/checks.py", "tests/system/truth"),
+        ("tests/tui/golden/screen.txt", "tests/tui"),
+        ("tests/support/loopback.py", "tests"),
         ("tests/cluster/node/rooms/conftest.py", "tests/cluster/node/rooms"),
         ("requirements.lock", "tests"),
         ("", ""),
     ],
 )
 def test_changed_files_select_the_folders_that_mirror_them(changed: str, expected: str) -> None:
-    assert select_folders(map(Path, changed.split())) == list(map(Path, expected.split()))
+    assert select_folders(map(Path, changed.split())) == sorted(map(Path, expected.split()))
 
 
 def test_every_mirrored_path_exists() -> None:
