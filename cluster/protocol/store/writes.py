@@ -99,10 +99,10 @@ class Writes:
             detail = f"not written: only {reachable} of {needed} required replicas are reachable"
             self._operations.finish(op, Refusal(503, "no quorum", detail), "not written")
             return
-        refusal = self._apply_locally(op, request, local_target)
-        if refusal is not None:
-            outcome: Outcome = "not written" if isinstance(refusal, Refusal) else "maybe written"
-            self._operations.finish(op, refusal, outcome)
+        failure = self._apply_locally(op, request, local_target)
+        if failure is not None:
+            outcome: Outcome = "not written" if isinstance(failure, Refusal) else "maybe written"
+            self._operations.finish(op, failure, outcome)
             return
         for target in targets:
             if target.node != local_target.node:

@@ -22,6 +22,7 @@ from cluster.observe.polling.registry import ENGINES
 from masterless import PACKAGES, parser
 from masterless import __all__ as public_names
 from masterless.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE
+from masterless.packaging.compiled_wheel import CORE
 from tests.cluster.client.support import examples, refusing_address
 from tests.support.setup_errors import setting_up
 
@@ -356,6 +357,11 @@ def test_compiled_core_behaves_like_the_pure_python_core(tmp_path: Path) -> None
     if shutil.which("cc") is None or not headers.exists():
         pytest.skip(f"the core was not compiled: no C compiler, or no {headers}")
     compiled = build(tmp_path, "--config-settings", "compiled=yes")
+    with zipfile.ZipFile(compiled) as wheel:
+        extensions = {name.split(".")[0] for name in wheel.namelist() if name.endswith(".so")}
+    modules = {path.relative_to(ROOT) for pattern in CORE for path in ROOT.glob(pattern)}
+    uncompiled = {path for path in modules if str(path.with_suffix("")) not in extensions}
+    assert {path.name for path in uncompiled} == {"__init__.py"}
     bin_ = install(sys.executable, compiled, tmp_path / "environment")
     core = "import cluster.node.node, cluster.sim.simulator as world; print(cluster.node.node.__file__, world.__file__)"
     ran = done(bin_ / "python", "-c", core, cwd=tmp_path, env=users_environment())
