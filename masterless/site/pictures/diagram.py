@@ -17,7 +17,6 @@ from masterless.site.pictures.geometry import (
     CARD_WIDTH,
     CENTRE,
     SQUARE_SIZE,
-    Canvas,
     NodeLayout,
     fit_canvas,
     on_ellipse,
@@ -44,25 +43,21 @@ def diagram_to_svg(
         element("path", class_="link", d=f"M{layout.centres[one]}L{layout.centres[other]}")
         for one, other in diagram.links
     )
+    wall_ends = [on_ellipse(turn, canvas.beside_band(-BAND_WIDTH / 2 - 5)) for turn in layout.walls]
+    walls = (element("path", class_="wall", d=f"M0 0L{end}") for end in wall_ends)
     nodes = (_node(node, layout) for side in diagram.sides for node in side)
     return element(
         "svg",
         draw_ring(diagram, canvas),
-        element("g", *_walls(layout, canvas), *links, aria_hidden="true"),
+        element("g", *walls, *links, aria_hidden="true"),
         element("g", *nodes),
         element("g", *draw_client(diagram, layout, canvas)),
-        element("g", *draw_messages(diagram.arrows, layout), aria_hidden="true"),
+        element("g", *draw_messages(diagram.arrows, layout, wall_ends), aria_hidden="true"),
         xmlns="http://www.w3.org/2000/svg",
         viewBox=canvas.view_box,
         role="group",
         aria_label="The cluster",
     ).source
-
-
-def _walls(layout: NodeLayout, canvas: Canvas) -> Iterator[Markup]:
-    for turn in layout.walls:
-        end = on_ellipse(turn, canvas.beside_band(-BAND_WIDTH / 2 - 5))
-        yield element("path", class_="wall", d=f"M0 0L{end}")
 
 
 def _node(node: NodeBox, layout: NodeLayout) -> Markup:

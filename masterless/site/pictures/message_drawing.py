@@ -7,6 +7,7 @@ from math import atan2, hypot, tau
 from typing import Final
 
 from masterless.site.pictures.geometry import CENTRE, NodeLayout, card_edge
+from masterless.site.pictures.labels import LABEL_SIZE, LABEL_WIDTH_MAX, Curve, place_labels
 from masterless.site.pictures.svg import Markup, Point, centred_text, element
 from tui.draw.cluster_diagram import Arrow
 
@@ -14,20 +15,36 @@ _REPLY_DISTANCE: Final = 26
 """The distance by which two arrows between the same nodes each leave their common course."""
 
 
-def draw_messages(arrows: Sequence[Arrow], layout: NodeLayout) -> Iterator[Markup]:
-    """Yield the arrows. The middle of the picture is small, so each label appears only once."""
-    labels: set[str] = set()
+def draw_messages(
+    arrows: Sequence[Arrow], layout: NodeLayout, wall_ends: Sequence[Point]
+) -> Iterator[Markup]:
+    """Yield the arrows, and then the labels that have room, so that no line crosses out a label."""
+    arrows = [each for each in arrows if {each.sender, each.receiver} <= layout.centres.keys()]
     courses = {(arrow.sender, arrow.receiver) for arrow in arrows}
-    for order, arrow in enumerate(arrows, start=1):
-        if arrow.sender in layout.centres and arrow.receiver in layout.centres:
-            label = "" if arrow.label in labels else arrow.label
-            labels.add(label)
-            has_opposite = (arrow.receiver, arrow.sender) in courses
-            yield _arrow(arrow._replace(label=label), layout, order, has_opposite=has_opposite)
+    curves = {
+        arrow: _curve(arrow, layout, has_opposite=(arrow.receiver, arrow.sender) in courses)
+        for arrow in arrows
+    }
+    for order, (arrow, curve) in enumerate(curves.items(), start=1):
+        path = f"M{curve.start}Q{curve.bend} {curve.end}"
+        parts = arrow_line(path, curve.end, curve.bend, is_lost=arrow.lost)
+        if not arrow.is_cut_link:
+            parts.append(travelling_dot(path, order))
+        style = f"arrow {arrow.role}{' lost' if arrow.lost else ''}"
+        yield element("g", *parts, class_=style, data_id=_identifier(arrow))
+    for arrow, at in place_labels(curves, layout, wall_ends).items():
+        text = centred_text(arrow.label, at, size=LABEL_SIZE, width=LABEL_WIDTH_MAX)
+        yield element(
+            "g", text, class_=f"label {arrow.role}", data_id=f"{_identifier(arrow)} label"
+        )
 
 
-def _arrow(arrow: Arrow, layout: NodeLayout, order: int, *, has_opposite: bool) -> Markup:
-    """Return a curve through the free middle of the picture, with a dot that travels along it."""
+def _identifier(arrow: Arrow) -> str:
+    return f"{arrow.sender} {arrow.receiver} {arrow.role}"
+
+
+def _curve(arrow: Arrow, layout: NodeLayout, *, has_opposite: bool) -> Curve:
+    """Return a curve through the free middle of the picture."""
     sender, receiver = layout.centres[arrow.sender], layout.centres[arrow.receiver]
     bend = sender.towards(receiver, 0.5).towards(CENTRE, 0.95)
     if has_opposite:
@@ -36,18 +53,7 @@ def _arrow(arrow: Arrow, layout: NodeLayout, order: int, *, has_opposite: bool) 
         bend = Point(bend.x - y * share, bend.y + x * share)
     start = card_edge(sender, bend.towards(receiver, 0.25), layout.scale)
     end = card_edge(receiver, bend.towards(sender, 0.25), layout.scale)
-    path = f"M{start}Q{bend} {end}"
-    parts = arrow_line(path, end, bend, is_lost=arrow.lost)
-    if not arrow.is_cut_link:
-        parts.append(travelling_dot(path, order))
-    label_at = start.towards(bend, 0.62).towards(bend.towards(end, 0.62), 0.62)
-    parts.append(centred_text(arrow.label, label_at, size=12, width=90))
-    return element(
-        "g",
-        *parts,
-        class_=f"arrow {arrow.role}{' lost' if arrow.lost else ''}",
-        data_id=f"{arrow.sender} {arrow.receiver} {arrow.role}",
-    )
+    return Curve(start, bend, end)
 
 
 def arrow_line(path: str, end: Point, bend: Point, *, is_lost: bool = False) -> list[Markup]:

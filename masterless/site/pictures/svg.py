@@ -50,6 +50,11 @@ def centred_text(text: str, at: Point, *, size: float, width: float, style: str 
     return element("text", text, class_=style, x=at.x, y=at.y, font_size=size)
 
 
+def drawn_width(text: str, *, size: float, width: float) -> float:
+    """Return the width of a `centred_text` with these arguments."""
+    return min(width, text_width(text) * _CHARACTER_WIDTH * size)
+
+
 def rectangle(at: Point, width: float, height: float, *, corner: float, style: str = "") -> Markup:
     x, y = at.x - width / 2, at.y - height / 2
     return element("rect", class_=style, x=x, y=y, width=width, height=height, rx=corner)

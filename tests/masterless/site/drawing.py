@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from xml.etree.ElementTree import fromstring
+
+from masterless.site.pictures.geometry import CARD_HEIGHT, CARD_WIDTH
 
 
 def drawn_values(svg: str) -> dict[str, str]:
@@ -23,8 +26,30 @@ def drawn_client(svg: str) -> tuple[str, ...]:
 
 def drawn_arrows(svg: str) -> dict[tuple[str, ...], str]:
     """Return the label of each message, by its sender and its receiver."""
-    groups = (each for each in fromstring(svg)[-1] if each.attrib["class"].startswith("arrow"))
+    groups = fromstring(svg)[-1]  # The labels follow the arrows.
     return {tuple(each.attrib["data-id"].split()[:2]): "".join(each.itertext()) for each in groups}
+
+
+def label_collisions(svg: str) -> list[tuple[str, str]]:
+    """Return each label of a message that overlaps a node or another label, with what it overlaps."""
+    root = fromstring(svg)
+    boxes: list[tuple[str, float, float, float, float]] = []
+    for node in root.iterfind(".//*[@role='button']"):
+        x, y, scale = map(float, re.findall(r"-?[\d.]+", node.attrib["style"]))
+        boxes.append((node.attrib["data-id"], x, y, CARD_WIDTH * scale, CARD_HEIGHT * scale))
+    collisions: list[tuple[str, str]] = []
+    for text in root[-1].iterfind(".//{*}text") if boxes else ():
+        if label := text.text:
+            x, y, size = (float(text.attrib[name]) for name in ("x", "y", "font-size"))
+            width = len(label) * size * 0.65
+            collisions += (
+                (label, name)
+                for name, other_x, other_y, other_width, other_height in boxes
+                if abs(x - other_x) < (width + other_width) / 2
+                and abs(y - other_y) < (size + other_height) / 2
+            )
+            boxes.append((label, x, y, width, size))
+    return collisions
 
 
 def hint_receivers(svg: str) -> list[str]:

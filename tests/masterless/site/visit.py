@@ -21,6 +21,7 @@ from masterless.site import browser, build, cluster_app, experiment_player, tuto
 from masterless.site.cluster_app import PageClusterApp
 from masterless.site.content import PageStatus
 from talk.learn.lesson import open_lessons
+from tests.masterless.site.drawing import label_collisions
 from tests.masterless.site.hosting import PATIENCE_S
 
 SIZES = ((120, 36), (56, 33))
@@ -140,6 +141,7 @@ def outside_a_browser(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @asynccontextmanager
 async def visiting(fragment: str = "", places: str = "") -> AsyncGenerator[Visit]:
+    """Open the page. Afterwards, check the labels of every picture that it has shown."""
     visit = Visit(fragment, places)
     try:
         await visit.until(lambda: visit.status.live)
@@ -151,3 +153,4 @@ async def visiting(fragment: str = "", places: str = "") -> AsyncGenerator[Visit
         visit.site.app.is_replaced = True
         with pytest.raises(EOFError):
             await visit.task
+    assert [pair for svg in visit.diagrams for pair in label_collisions(svg)] == []

@@ -10,7 +10,7 @@ import pytest
 
 from masterless.site.pictures import geometry
 from masterless.site.pictures.diagram import diagram_to_svg
-from tests.masterless.site.drawing import drawn_client, drawn_values
+from tests.masterless.site.drawing import drawn_arrows, drawn_client, drawn_values, label_collisions
 from tui.draw.cluster_diagram import Arrow, ClientBox, ClusterDiagram, RingMarker
 from tui.draw.node_box import NodeBox, StoredValue
 from tui.draw.ring_band import Arc
@@ -66,3 +66,14 @@ def test_nodes_without_a_ring_fit_the_lowest_picture(count: int) -> None:
             abs(one.x - other.x) > geometry.CARD_WIDTH
             or abs(one.y - other.y) > geometry.CARD_HEIGHT
         )
+
+
+@pytest.mark.parametrize("box", [(420, 420), (382, 304)])
+@pytest.mark.parametrize("count", [5, 6, 9])
+def test_a_label_moves_or_is_dropped_before_it_covers_anything(count: int, box) -> None:
+    nodes = tuple(NodeBox(f"n{n}", f"n{n}") for n in range(count))
+    arrows = tuple(Arrow(node.name, "n0", f"message {node.name}", "accent") for node in nodes[1:])
+    svg = diagram_to_svg(cluster_with("milk")._replace(sides=(nodes,), arrows=arrows), box)
+    assert label_collisions(svg) == []
+    assert len(drawn_arrows(svg)) == len(arrows)
+    assert any(drawn_arrows(svg).values())
