@@ -134,8 +134,15 @@ function focusNextStep() {
   (button ?? element("text")).focus({ preventScroll: true });
 }
 
+// Returns whether a challenge's actions end on the screen, above the notice and the dock.
+function hasActionsInView() {
+  const { bottom } = element("actions").querySelector("[data-group=needed]")?.getBoundingClientRect() ?? {};
+  return bottom > 0 && bottom <= element("bottom").getBoundingClientRect().top;
+}
+
 function showContent(status) {
   const focused = document.activeElement;
+  const hadActionsInView = hasActionsInView();
   Object.assign(document.body.dataset, { mode: status.mode, picture: status.picture, challenge: status.is_challenge, typing: status.is_typing });
   showVerdict(status);
   setText(element("notice"), status.notice);
@@ -152,6 +159,8 @@ function showContent(status) {
   } else if (!isVisible(focused)) {
     focusNextStep();
   }
+  // A new claim, a longer label or a notice can push the actions behind the dock.
+  if (hadActionsInView && !hasActionsInView()) document.querySelector("[data-group=needed]")?.scrollIntoView({ block: "nearest" });
   revealChanges(shown, status);
   shown = status;
 }
