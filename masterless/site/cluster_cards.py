@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.observe.details.key_copies import TEMPORARY, KeyCopies
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.liveness import has_exited
 from cluster.observe.view.format import capitalized, joined, singular_or_plural
@@ -22,6 +23,7 @@ from masterless.site.content import (
 from masterless.site.link_replay import LinkReplay, describe_action
 from tui.dashboard.demo.remarks import countdown_texts
 from tui.explain.followed import followed_copies
+from tui.explain.forecast import upcoming_events
 from tui.explain.pictured_story import pictured_story
 from tui.scene import Scene, WalkStop
 from tui.screens.recovery.walk_panel import stop_title
@@ -31,16 +33,15 @@ TITLE: Final = "Can you make it lose data?"
 ANSWER: Final = "Yes: you made it lose data"
 REPLAYING: Final = "Replaying a shared run"
 SHARED: Final = "A shared run"
+_DEFINITIONS: Final = {"gossip": "Gossip is news that the nodes pass on to each other."}
+"""The terms of the stages' captions that no experiment defines. The terminal has a glossary."""
 
 
 def free_play_card(scene: Scene, *, is_untouched: bool, offers_walk: bool) -> Card:
     copies = followed_copies(scene)
     where = copies.caption.text
-    if any(countdown_texts(scene)):
-        texts = (
-            where,
-            "Restart the node before its removal, and it receives the writes it missed.",
-        )
+    if advice := _removal_advice(scene):
+        texts = (where, advice)
     elif is_untouched:
         texts = (
             f"A client writes to servers, called nodes. {where}",
@@ -51,6 +52,20 @@ def free_play_card(scene: Scene, *, is_untouched: bool, offers_walk: bool) -> Ca
     else:
         texts = (where, "Select a node for more ways to break it.")
     return highlight_data(plain_card(TITLE, *texts, caption=CAPTION * is_untouched), copies)
+
+
+def _removal_advice(scene: Scene) -> str:
+    """Return the action that prevents the announced removal, or "" if none is announced."""
+    if not any(countdown_texts(scene)):
+        return ""
+    name = next(each.nodes[0] for each in upcoming_events(scene) if each.counts_down_to_removal)
+    if has_exited(scene.view, name, scene.now):
+        action = f"Restart {name}"
+    elif scene.view.nodes[name].process == "paused":
+        action = f"Resume {name}"
+    else:
+        action = "Heal the network"
+    return f"{action} before the removal, and {name} receives the writes it missed."
 
 
 def removal_text(scene: Scene) -> str:
@@ -96,7 +111,8 @@ def replay_card(replay: LinkReplay, where: str) -> Card:
 
 def walk_status(scene: Scene, stop: WalkStop, status: PageStatus) -> PageStatus:
     """Describe a stop of the walk. The card has the caption, which the terminal omits."""
-    caption = pictured_story(scene, followed_copies(scene)).caption
+    copies = followed_copies(scene)
+    caption = pictured_story(scene, copies).caption
     text = " ".join(caption.wordings[0]) if caption is not None else ""
     main = main_buttons(
         PageButton("previous stage", "Back", disabled=not stop.index),
@@ -105,5 +121,16 @@ def walk_status(scene: Scene, stop: WalkStop, status: PageStatus) -> PageStatus:
     )
     position = f"Stage {stop_title(scene, stop)}"
     headline = stage_headline(stop.stage, stop.incident)
-    card = highlight_data(plain_card(headline, text, caption=position), followed_copies(scene))
+    definitions = (definition for term, definition in _DEFINITIONS.items() if term in text)
+    card = plain_card(
+        headline, text, *definitions, _temporary_copies_text(copies), caption=position
+    )
+    card = highlight_data(card, copies)
     return replace(status, verdict=f"In the past: {status.verdict}", card=card, groups=(main,))
+
+
+def _temporary_copies_text(copies: KeyCopies) -> str:
+    """Explain the note on the nodes that still store the key, although they aren't its replicas."""
+    if not any(copy.label == TEMPORARY for copy in copies.nodes.values()):
+        return ""
+    return "A temporary copy is on a node that isn't a replica, and will be deleted."

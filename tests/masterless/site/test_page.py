@@ -351,6 +351,32 @@ async def test_free_play_announces_a_removal_and_then_reports_it() -> None:
         assert "n1" not in visit.cluster.feed.view.nodes["n2"].ring.members
 
 
+@pytest.mark.parametrize(
+    ("fault", "advice"),
+    [("kill", "Restart n1"), ("pause", "Resume n1"), ("isolate", "Heal the network")],
+)
+async def test_the_countdown_names_the_action_that_ends_the_fault(fault: str, advice: str) -> None:
+    async with visiting(f"{QUIET}&do=5+{fault}+n1&at=9") as visit:
+        await visit.until(lambda: "n1 will be removed" in visit.status.notice)
+        assert advice in str(visit.status.card)
+
+
+async def test_the_stages_define_gossip_and_a_temporary_copy() -> None:
+    async with visiting(f"{QUIET}&{HINTED}&do=14+start+n5&at=22") as visit:
+        await visit.press("replay")
+        await visit.until(lambda: visit.offers("next stage"))
+        texts = ""
+        while visit.offers("next stage"):
+            card = visit.status.card
+            assert ("gossip" in str(card)) == ("Gossip is" in str(card))
+            assert (">temporary<" in visit.diagram) == ("A temporary copy is" in str(card))
+            texts += str(card)
+            await visit.press("next stage")
+            await visit.until(lambda: visit.status.card != card)  # noqa: B023
+        assert "Gossip is" in texts
+        assert "A temporary copy is" in texts
+
+
 async def test_the_stage_of_the_hints_has_the_nodes_of_the_write() -> None:
     faults = "do=5+kill+n5&do=6+kill+n1&do=8+put+n2+cart+tea&do=10+start+n5&do=14+start+n1"
     async with visiting(f"{QUIET}&{faults}&at=18") as visit:
