@@ -369,15 +369,18 @@ class ExperimentPlayer:
     def status(self, scene: Scene) -> PageStatus:
         page, is_latest = self._page, self._index >= len(self._pages) - 1
         label = "Running…" if page is None else page.next_label if is_latest else "Next"
+        skipped = page.skipped if page is not None and is_latest else ()
         groups = [
             _LEAVE,
             main_buttons(
                 PageButton("previous", "Back", disabled=page is None or not self._index),
+                # On a phone, a list below the summary's text would begin behind the dock.
+                *(replace(each, label="Take a skipped experiment") for each in skipped[:1]),
                 PageButton("continue", label, "primary", disabled=page is None),
             ),
         ]
-        if page is not None and page.skipped and is_latest:
-            groups.append(ButtonGroup("skipped", "Skipped experiments", "choices", page.skipped))
+        if len(skipped) > 1:
+            groups.append(ButtonGroup("skipped", "Skipped experiments", "choices", skipped))
         card = self._waiting_card(scene) if page is None else page.card
         return PageStatus(
             live=True, notice=scene.notice, card=card, groups=tuple(groups), picture="diagram"

@@ -85,6 +85,8 @@ async def test_the_introduction_leads_through_all_experiments_to_the_summary(mon
         assert len({step.card.title for step in steps}) == len(steps)
         assert len(visit.cluster.experiments.progress.learned) == 9
         assert "Consistent hashing" in steps[-1].picture
+        for step in steps[lengths["Introduction"] + lengths["Experiment 1 of 6"] :]:
+            assert not re.search("coordinator|fallback node|hashes of", str(step.card))
         assert steps[-2].picture.count('class="wall"') == 3
         await turn_page(visit)
         await visit.until(lambda: visit.offers("kill") and not held_timers(visit))
@@ -136,6 +138,14 @@ async def test_the_join_marks_the_replicas_that_moved_and_leads_to_the_compariso
         assert "4 moved to n6, and 1 more" in str(joined.card)
         assert majority.card.title == outcomes.MAJORITY.headline
         assert ">jam REFUSED<" in majority.picture
+
+
+async def test_the_summary_offers_a_skipped_experiment_in_the_dock() -> None:
+    async with visiting() as visit:
+        *_, summary = await read_steps(visit, "add", 7)
+        assert summary.card.caption == "Summary"
+        (dock,) = (group for group in visit.status.groups if group.place == "dock")
+        assert [button.id for button in dock.buttons] == ["previous", "take hint", "continue"]
 
 
 async def test_back_shows_an_earlier_step_and_changes_nothing() -> None:

@@ -358,6 +358,7 @@ REPAIRED_BY_READ: Final = Outcome(
     has_happened=lambda at: (
         at.got_newest() and at.has_read_met_outdated() and at.is_repaired_by("read repair")
     ),
+    site_rule="Read repair: the node that handles a read combines the answers, and sends the result to each outdated replica that it asked.",
 )
 READ_MISSED: Final = Outcome(
     headline="The read missed {at.victim}",
@@ -390,6 +391,7 @@ REPAIRED_BY_ANTI_ENTROPY: Final = Outcome(
     ),
     term="Anti-entropy",
     has_happened=lambda at: at.is_repaired_by("anti-entropy"),
+    site_rule="Anti-entropy: in the background, replicas regularly compare hashes (short fingerprints) of their data, and copy what differs.",
 )
 REPAIRED_OTHERWISE: Final = Outcome(
     headline="{at.victim} has caught up",
@@ -532,6 +534,7 @@ MASTERLESS: Final = Outcome(
     ),
     term="The price",
     has_happened=_is_kept_as_sibling,
+    site_rule="The price: an old read, and values to merge. A read needs one replica, and a node that isn't a replica can answer as well.",
 )
 CHOICE: Final = Outcome(
     headline="Every design gives something up",
@@ -571,7 +574,7 @@ FURTHER_TOPICS: Final = (
 EVENTUAL_CONSISTENCY: Final = Outcome(
     headline="What you have seen",
     events=LESSONS.events,
-    site_events="The tutorial covers slow nodes in lesson 4, and quorums in lesson 6. The manual covers deletes, and the talk builds this in Elixir.",
+    site_events="Lesson 4 covers slow nodes, and lesson 6 quorums (how many nodes must answer). The manual covers deletes, and the talk builds this in Elixir.",
     rules=(
         "Eventual consistency: replicas can differ, but they agree once the writes stop and the messages arrive.",
         "Eventual consistency: replicas agree once writes stop and messages arrive.",
