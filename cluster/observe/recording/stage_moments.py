@@ -120,6 +120,9 @@ def _time_in_progress(view: ClusterView, incident: IncidentAccount, stage: Incid
     if written_at:  # Another node that missed the write can return before this incident's node.
         repairs = (mark.at for mark in view.marks if mark.kind == "heal" and mark.at > written_at)
         last = min(last, next(repairs, last + 1) - 1)
+    if written_at and not incident.sides:  # The ring can also drop that other node first.
+        removals = (each.stage("rebuilt").began for each in incident_accounts(view, view.at))
+        last = min([last, *(began - 1 for began in removals if began > written_at)])
     at = max(last - _RESTART_US, incident.stage("dead").ended or last, written_at + OBSERVATION_US)
     if incident.sides:
         at = max(at, incident.stage("rebuilt").ended)

@@ -262,3 +262,18 @@ async def test_sim_replays_a_link_from_an_experiment_with_the_senders_repairs(mo
     assert repairs_of(replay, "cart") == repairs
     replay.handle_command(AdvanceTime(shared_at + 1, 60 * SECOND))
     assert not replay.simulation.background.writer.held_timers
+
+
+async def test_the_stage_of_the_hints_has_the_ring_from_before_either_removal() -> None:
+    setup = "partitions=8&rooms=0&answers_per_s=0&profile=interactive&nodes=6"
+    faults = "do=4.2+put+n2+cart+oats&do=6+kill+n1&do=9+kill+n5&do=14+put+n6+cart+v1"
+    async with visiting(f"#{setup}&{faults}&do=45+start+n1&do=47+start+n5&at=56") as visit:
+        await visit.press("replay")
+        await visit.until(lambda: visit.offers("next stage"))
+        while "Keep hints" not in visit.status.card.caption:
+            card = visit.status.card
+            await visit.press("next stage")
+            await visit.until(lambda card=card: visit.status.card != card)
+        diagram = visit.site.app._drawn[0]
+        owners = {replica.label for segment in diagram.segments for replica in segment.replicas}
+        assert {"n1", "n5"} <= owners
