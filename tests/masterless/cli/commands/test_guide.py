@@ -173,7 +173,6 @@ def test_search_ranks_headings_first_and_ignores_markup(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.smoke
 @pytest.mark.real
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
 def test_each_shell_parses_its_completion_script(
