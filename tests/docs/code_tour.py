@@ -1,9 +1,9 @@
 """Generates docs/guide/read-the-code.md from `code_tour.txt` and the source code.
 
 In the template, a line `@ FILE NAME` stands for the source of one function. The indented lines below
-it have the pytest IDs of the tests of its rules. A function or a test that no longer exists fails
-the generation. The tests are copied to a page of their own, because the site and the package have
-no test files.
+it have the pytest IDs of the tests of its rules, which `code_tour_breaks.py` runs. Each chapter ends
+with one command that runs the files of those tests. A function or a test that no longer exists
+fails the generation.
 """
 
 from __future__ import annotations
@@ -39,22 +39,8 @@ def excerpts() -> list[Excerpt]:
 
 
 def render() -> str:
-    text = EXCERPT.sub(_render_excerpt, TEMPLATE.read_text("utf-8"))
-    return page("Read the code", text)
-
-
-def render_tests() -> str:
-    sections = {}
-    for excerpt in excerpts():
-        for test_id in excerpt.tests:
-            path, test = test_id.split("::")
-            source = fenced(source_of(path, test), "python")
-            sections[test] = f"## `{test}`\n\nFrom [`{path}`](../../{path}):\n\n{source}"
-    introduction = (
-        "These tests check the functions in [Read the code](../guide/read-the-code.md). "
-        "Their helpers and parameters are in the repository."
-    )
-    return page("Tests of the core's rules", introduction, *sections.values())
+    chapters = re.split(r"\n\n(?=## )", TEMPLATE.read_text("utf-8"))
+    return page("Read the code", *map(_render_chapter, chapters))
 
 
 def source_of(path: str, dotted_name: str) -> str:
@@ -69,13 +55,20 @@ def source_of(path: str, dotted_name: str) -> str:
     return textwrap.dedent("\n".join(text.split("\n")[node.lineno - 1 : node.end_lineno]))
 
 
+def _render_chapter(template: str) -> str:
+    files = set()
+    for excerpt in map(Excerpt.parse, EXCERPT.findall(template)):
+        for test_id in excerpt.tests:
+            path, test = test_id.split("::")
+            source_of(path, test)  # Raises LookupError if the test no longer exists.
+            files.add(path)
+    if not files:
+        return template
+    text = EXCERPT.sub(_render_excerpt, template)
+    command = " \\\n  ".join((".venv/bin/python -m pytest", *sorted(files)))
+    return f"{text}\n\nRun the tests of this chapter:\n\n{fenced(command, 'sh')}"
+
+
 def _render_excerpt(match: re.Match[str]) -> str:
-    path, name, tests = Excerpt.parse(match[1])
-    first_test = tests[0].split("::")[1]
-    command = " \\\n  ".join((".venv/bin/python -m pytest -m 'not sweep'", *tests))
-    return (
-        f"{fenced(source_of(path, name), 'python')}\n\n"
-        f"`{name}` is in [`{path}`](../../{path}). "
-        f"Run [its tests](../reference/rule-tests.md#{first_test}):\n\n"
-        f"{fenced(command, 'sh')}"
-    )
+    path, name, _ = Excerpt.parse(match[1])
+    return f"{fenced(source_of(path, name), 'python')}\n\n`{name}` is in [`{path}`](../../{path})."

@@ -1,7 +1,8 @@
 """Does the exercise of "Read the code" with each edit in `code_tour_breaks.toml`.
 
 Run it with `python -m tests.docs.code_tour_breaks`. It prints the edits that fail none of their
-function's tests, and exits with status 1 if there are any. No file is changed.
+function's tests, and exits with status 1 if there are any. No file is changed. Like the commands
+on the page, it skips slow tests.
 """
 
 from __future__ import annotations
@@ -77,4 +78,4 @@ class Exercise:
 
 if __name__ == "__main__":
     test_ids = [test for excerpt in excerpts() for test in excerpt.tests]
-    sys.exit(pytest.main(["--capture=no", "-m", "not sweep", *test_ids], plugins=[Exercise()]))
+    sys.exit(pytest.main(["--capture=no", *test_ids], plugins=[Exercise()]))

@@ -23,7 +23,6 @@ GENERATORS = {
     "http-api.md": http_page.render,
     "openapi.yaml": openapi.render,
     "python-api.md": python_page.render,
-    "rule-tests.md": code_tour.render_tests,
     "status.md": status_page.render,
     "subcodes.md": status_page.render_subcodes,
     "status.schema.json": status_page.render_schema,

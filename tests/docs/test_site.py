@@ -14,7 +14,6 @@ from markdown_it import MarkdownIt
 
 from masterless.cli.errors import CommandError
 from masterless.site.manual import HANDOUT, SCENARIO, adapt_for_site, build_pages
-from tests.docs.code_tour import excerpts
 from tui.help import manual_pages
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -89,12 +88,3 @@ def test_missing_generator_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr("masterless.site.manual.find_spec", lambda _name: None)
     with pytest.raises(CommandError, match="zensical"):
         build_pages(tmp_path)
-
-
-def test_each_excerpt_of_the_code_tour_links_to_its_test_on_the_site() -> None:
-    name = "guide/read-the-code.md"
-    tour = adapt_for_site((DOCS / name).read_text("utf-8"), name)
-    links = re.findall(r"\[its tests\]\(([^#]+)#(\w+)\)", tour)
-    assert len(links) == len(excerpts())
-    for page, test in links:
-        assert f"def {test}(" in (DOCS / "guide" / page).read_text("utf-8")

@@ -23,8 +23,6 @@ _HEADING_WEIGHT: Final = 10
 """The number of matches in the text that a match in the heading or the page's name is worth."""
 _CODE_PAGES: Final = ("reference/status", "reference/subcodes", "reference/http-api")
 """The generated pages that have tables of codes."""
-_SOURCE_PAGE: Final = "reference/rule-tests"
-"""The page that only quotes tests. Its results come last, because its headings are long names."""
 _GLOSSARY_PAGE: Final = "reference/glossary"
 
 
@@ -122,7 +120,7 @@ def _search_phrase(sections: list[Section], phrase: str) -> list[SearchResult]:
 
 
 def _best_first(results: list[SearchResult]) -> list[SearchResult]:
-    return sorted(results, key=lambda result: (result.page == _SOURCE_PAGE, -result.score))
+    return sorted(results, key=lambda result: -result.score)
 
 
 def _define(subject: str) -> list[SearchResult]:

@@ -328,7 +328,7 @@ def test_a_type_checker_sees_the_types_of_an_installed_copy(
 
 def test_programs_of_the_manual_pass_mypy_strict(installed: Path, tmp_path: Path) -> None:
     for number, page in enumerate(sorted((ROOT / "docs").rglob("*.md"))):
-        if page.name in ("extending.md", "read-the-code.md", "rule-tests.md"):
+        if page.name in ("extending.md", "read-the-code.md"):
             continue  # Its examples are fragments of internal modules, and not programs.
         if blocks := examples(page):
             (tmp_path / f"page_{number}.py").write_text("\n".join(blocks))
