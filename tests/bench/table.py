@@ -4,7 +4,7 @@
 
 Runs the other benchmarks in sequence, and prints one line per goal with the median result. Goals
 that compare masterless with Serf or etcd require those programs. Exits with status 1 unless every
-goal is met. docs/reference/benchmarks.md has the current results.
+goal is met. tests/bench/README.md and docs/reference/benchmarks.md have the current results.
 
 A full run takes 20 minutes and needs an idle machine. `--rounds 1 --keys 10000` takes a few
 minutes, but its results are unreliable.
