@@ -3,6 +3,9 @@
     python -m tests.bench.interrupted_talk
 
 The talk runs on simulated nodes, in simulated time. The exit status is that of `talk --check`.
+
+`./demo.sh talk --check --real --paced` covers the real processes and BEAM nodes. It takes as long
+as the talk with all its questions.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
     python -m tests.bench.libring PATH/TO/libring/ebin [--restarts 20] [--first-connections 8]
 
+The drill requires Elixir and a built copy of libring (https://github.com/bitwalker/libring), whose
+`ebin` directory is `_build/prod/lib/libring/ebin`. It takes about 20 minutes.
+
 Each ring configuration has its own two nodes. The rounds vary the length of the boot, whether one
 node or both restart, the command and the signal that stops it. In a "first connection" round, the
 command starts while the node is booting.

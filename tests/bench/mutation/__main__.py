@@ -4,6 +4,15 @@
                                    [--source PATH ...] [--tests PATH ...]
 
 The changes exist only in memory. `changes.py` and `runner.py` describe the method.
+
+The tool draws its changes uniformly from the conditions and statements of the protocol code, and
+runs the tests that each change affects. To check the tests of one file, name both:
+
+    python -m tests.bench.mutation --source cluster/protocol/store/hints.py
+                                   --tests tests/cluster/protocol/store/test_hint_rules.py
+
+A changed route can connect to an unintended address, so run the tool in a network namespace or a
+container that has only a loopback interface. tests/bench/README.md has the current result.
 """
 
 from __future__ import annotations

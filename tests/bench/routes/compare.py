@@ -1,5 +1,7 @@
 """Checks that each fault gives the same reason codes directly and through SSH.
 
+    python -m tests.bench.routes.compare [SYSTEM ...]
+
 Each system is checked while it is healthy, and then while one node is paused, partitioned or
 killed. The healthy cluster is also checked over a link with a round-trip time of 80 ms. If only one
 node is reachable through port forwarding, `status` must suggest `--via`. Exits with status 1 if any

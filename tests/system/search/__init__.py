@@ -1,5 +1,10 @@
 """A search for fault schedules that break the promises about keys and rooms.
 
+    python -m tests.system.search majority --cpu 300
+
+The searches `majority`, `masterless` and `failover` use the keys of those architectures, and `rooms`
+uses rooms under every architecture that has them.
+
 A seed determines one small *history*: a few nodes and keys, short timers, and a few kinds of fault.
 The faults begin and end at rare steps of the protocol, which faults at random times seldom hit.
 

@@ -1,7 +1,14 @@
 """Starts real Cassandra nodes on loopback addresses, from the jars that `pom.xml` resolves.
 
-`CASSANDRA_JARS` names the directory of the jars. docs/contributing/testing.md explains how to fill
-it. Node N has the address 127.0.0.1N, requires a password, and accepts clients with or without TLS.
+Node N has the address 127.0.0.1N, requires a password, and accepts clients with or without TLS.
+
+The nodes require Linux, JDK 17, and the server's jars in `$CASSANDRA_JARS` (default:
+`~/.cache/masterless/cassandra`). These commands fetch the jars and run the slow tests:
+
+    mvn -f tests/masterless/adapters/cassandra/pom.xml dependency:copy-dependencies -DoutputDirectory="$HOME/.cache/masterless/cassandra"
+    ./demo.sh test --slow tests/masterless/adapters/cassandra
+
+Set `RECORD_CASSANDRA=1` to rewrite the recorded replies that the quick tests use.
 """
 
 from __future__ import annotations
