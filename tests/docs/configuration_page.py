@@ -109,14 +109,15 @@ A profile is a complete set of node parameters. Select one with `--profile`.
 The following table lists the main parameters. On a real node,
 you can change only the parameters that have an [option of the `node` command](cli.md#node). In a simulation, you can change
 any parameter by passing a [`Config`](../applications/python.md#simulate-a-cluster). A parameter whose name ends in `_us`
-is stored in microseconds. To list every parameter with its value, print `masterless.Simulation.DEFAULT_CONFIG`.
+is stored in microseconds. If `crash_confirmed_us` is 0, `crash_suspicion_us` applies instead.
+To list every parameter with its value, print `masterless.Simulation.DEFAULT_CONFIG`.
 """
 
 
 PARAMETERS = {
     "membership": (
         "probe_period_us", "probe_timeout_us", "suspicion_min_us", "suspicion_max_us",
-        "crash_suspicion_us", "evict_after_us",
+        "crash_suspicion_us", "crash_confirmed_us", "evict_after_us",
     ),
     "ring": ("partitions", "replicas"),
     "data": (
