@@ -2,9 +2,12 @@
 
 Counters, sets, maps and registers are joined, so they keep the updates of both origins, and a
 repeated join changes nothing. Between two `lww` values, or two writes without a type, the later
-write remains, as if one master had received both. A plain value or a deletion never replaces a typed
-value, because its client might not have seen that value. The typed value remains, and the loss of
-the other write is reported.
+write remains, as if one master had received both, and no loss is reported.
+
+A plain value or a deletion never replaces a typed value, because its client might not have seen that
+value. The typed value remains, even if it is an `lww` value and the other write is later, and the loss
+of the other write is reported. An earlier deletion in the older origin isn't reported, because it has
+had its effect.
 
 A join is correct only if a writer ID means the same writer in both values. A wiped master reuses its
 terms, so the ID that it puts into typed values includes its boot epoch (`typed_value_writer_id`).

@@ -7,7 +7,12 @@ node therefore stores where its data comes from:
 - A node that becomes master without a complete copy creates an *origin*.
 - A follower inherits the master's origins when it has copied all of the master's data.
 - A follower with an origin that the master lacks keeps its data. The master first reads that data
-  and merges it (`OriginMerge`), and so acquires the origin.
+  and merges it (`OriginMerge`), and so acquires the origin. The master therefore reads one follower
+  for each origin that it lacks.
+- The other followers then copy the merged data. Such a follower reports the typed updates that it loses
+  because the merged follower had missed them. It also reports a typed value that was overwritten or
+  deleted while it was down, because it can't determine whether that write had seen the value
+  (`cluster.node.masters.lost_writes`).
 
 Two masters with the same origins are not merged. One of them discards its writes, which is the
 loss that this architecture demonstrates.

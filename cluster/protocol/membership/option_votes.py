@@ -2,13 +2,23 @@
 
 The data directory records the options that the cluster has confirmed, and a node that starts with
 them serves at once. Any other node first compares its options with those of its peers. So does a
-fixed master, because the cluster might have replaced it. The wait ends early if every silent peer has
-refused a connection.
+fixed master, because the cluster might have replaced it. The node asks its seeds too, and postpones
+requests for up to `OPTIONS_WAIT_US`. The wait ends early if every silent peer has refused a connection.
+A node whose options differ from its record then rejects requests until a peer has confirmed the
+change, or until every member has voted or has been marked as dead.
 
 Every push/pull carries its sender's options and their *rank*, which measures the evidence for them.
 The options with the highest rank prevail, so empty or reconfigured nodes never outvote a working
-node. Between equal ranks, the number of nodes decides, and then the oldest process. A vote outlasts
-its process, so the failure of the right nodes doesn't put a wrong node into service.
+node. The ranks are, from the highest:
+
+1. `CONFIRMED` and above: a majority has confirmed the options. A later confirmation ranks higher.
+2. `ASSUMED`: the options are unconfirmed, but the node has data or has founded a cluster.
+3. `CHANGED`: the node was restarted with options that differ from its record.
+4. `EMPTY`: the node is empty, and is joining the cluster.
+
+Between equal ranks, the number of nodes decides. In the first two ranks, the oldest process breaks a
+remaining tie. A vote outlasts its process, so the failure of the right nodes doesn't put a wrong node
+into service.
 
 If every running node was reconfigured, no vote opposes the new options. A majority records them one
 rank above the old ones, and thereby outranks the nodes that missed the change. Joiners that
