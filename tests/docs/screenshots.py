@@ -209,9 +209,12 @@ def with_stage(scene: Scene, name: StageName) -> Scene:
     return replace(scene, stage=selection_of(scene.view.incidents[-1], name))
 
 
-def concept_scenario(page: str, until_s: int) -> Tutorial:
-    """Run the scenario of a concept page until the simulated time `until_s`."""
-    (text,) = SCENARIO.findall((IMAGES.parent / "concepts" / f"{page}.md").read_text("utf-8"))
+def concept_scenario(page: str, until_s: int, containing: str = "") -> Tutorial:
+    """Run the scenario of a concept page until the simulated time `until_s`. If the page has
+    several scenarios, `containing` is a part of the link that selects one.
+    """
+    links = SCENARIO.findall((IMAGES.parent / "concepts" / f"{page}.md").read_text("utf-8"))
+    (text,) = (each for each in links if containing in each)
     link = parse_link(text, TABS_BY_NAME)
     cluster = Tutorial(Replay(link.setup, link.actions, link.shown_from))
     cluster.follow(link.followed_key)
@@ -334,7 +337,7 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
 
     yield from split_scenes()
     yield "split-brain", "overview", design_scene("split-brain")
-    yield "majority", "overview", concept_scenario("majority", until_s=16).scene()
+    yield "majority", "overview", concept_scenario("architectures", 16, "majority").scene()
 
 
 def screenshots() -> dict[str, Frame]:

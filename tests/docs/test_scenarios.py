@@ -24,12 +24,14 @@ pytestmark = pytest.mark.slow
 CONCEPTS = Path(__file__).parents[2] / "docs" / "concepts"
 
 
-def run(page: str, kind: type, *, until_s: int = 0) -> list[tuple[str, Any]]:
+def run(page: str, kind: type, *, until_s: int = 0, containing: str = "") -> list[tuple[str, Any]]:
     """Run the simulation that a manual page embeds, and return the node and the payload of each
     event of type `kind` since the first action. The run ends five seconds after the last action or,
-    if `until_s` is given, that many seconds after the first action.
+    if `until_s` is given, that many seconds after the first action. If the page has several
+    simulations, `containing` is a part of the link that selects one.
     """
-    (text,) = SCENARIO.findall((CONCEPTS / f"{page}.md").read_text("utf-8"))
+    links = SCENARIO.findall((CONCEPTS / f"{page}.md").read_text("utf-8"))
+    (text,) = (each for each in links if containing in each)
     link, session = parse_link(text, TABS_BY_NAME), WatchSession()
     first, last = link.actions[0][0], link.actions[-1][0]
     play = AdvanceTime(first + until_s * SECOND if until_s else last + 5 * SECOND, SECOND)
@@ -73,8 +75,9 @@ def test_rooms_restart_on_other_nodes() -> None:
     assert "n3" not in nodes
 
 
-@pytest.mark.parametrize("page", ["majority", "architectures"])
-def test_larger_side_chooses_its_own_master(page: str) -> None:
-    masters = {each.master for _, each in run(page, facts.MasterChosen, until_s=9)}
+@pytest.mark.parametrize("architecture", ["majority", "failover"])
+def test_larger_side_chooses_its_own_master(architecture: str) -> None:
+    choices = run("architectures", facts.MasterChosen, until_s=9, containing=architecture)
+    masters = {each.master for _, each in choices}
     assert masters & {"n3", "n4", "n5"}
     assert "n2" not in masters

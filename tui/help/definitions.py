@@ -49,7 +49,7 @@ TERMS: Final = (
          "A protocol by which a majority of nodes agrees on one master and one order of writes. Each election "
          "starts a new term, which has at most one master.",
          "The majority architecture uses it. The minority side of a split rejects requests.",
-         ("master", "linearizability", "split brain"), "compare", "concepts/majority"),
+         ("master", "linearizability", "split brain"), "compare", "concepts/architectures"),
     Term("consistent hashing", ("rendezvous hashing", "hashing", "hash"),
          "A way to assign data to nodes so that only a small share moves when a node joins or leaves.",
          "masterless uses rendezvous hashing: each partition ranks all nodes by a hash, and the highest ones "
@@ -105,7 +105,7 @@ TERMS: Final = (
          "Each start of a room gets a new token.", ("room", "split brain"), "rooms", "concepts/rooms"),
     Term("founder", ("voter",),
          "A node that is listed in `--founders`. Only founders vote in a majority cluster.",
-         "", ("consensus",), None, "concepts/majority"),
+         "", ("consensus",), None, "concepts/architectures"),
     Term("gossip", ("gossip protocol", "epidemic protocol", "epidemic", "fan-out"),
          "A way to spread information: each node passes what it has learned to a few others, until every node knows it.",
          "Membership changes spread by gossip, so no node has to coordinate its peers.",
@@ -145,7 +145,7 @@ TERMS: Final = (
     Term("linearizability", ("linearizable", "linearisable", "linearisability", "strong consistency", "consistency"),
          "The guarantee that every read returns the latest acknowledged write, as if there were one replica.",
          "Sloppy quorums are not linearizable. The majority architecture is.",
-         ("consensus", "convergence", "CAP theorem"), "compare", "concepts/majority"),
+         ("consensus", "convergence", "CAP theorem"), "compare", "concepts/architectures"),
     Term("master", ("leader", "primary", "single point of failure"),
          "The one node that orders all writes. Without a master, such a cluster cannot accept writes.",
          "The single, primary, failover and majority architectures have a master.",

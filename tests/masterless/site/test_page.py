@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from functools import partial
+from urllib.parse import parse_qsl
 
 import pytest
 
@@ -25,14 +26,21 @@ from tui.help.manual_pages import manual_directory
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 HINTED = "do=4.5+kill+n5&do=10+put+n1+cart+tea"
 """The actions after which n4 keeps a hint for n5."""
+
+
+def scenario_name(page: str, fragment: str) -> str:
+    """Return the architecture that a scenario selects, or otherwise the name of its page."""
+    return dict(parse_qsl(fragment.removeprefix("#"))).get("architecture", page)
+
+
 SCENARIOS = [
-    (page.stem, fragment)
+    (scenario_name(page.stem, fragment), fragment)
     for page in sorted(manual_directory().rglob("*.md"))
     for fragment in SCENARIO.findall(page.read_text("utf-8"))
 ]
 PROMISES: dict[str, dict[float, str]] = {
-    "architectures": {15: "Two masters"},
     "conflicts": {23: "Value of cart.*left siblings"},
+    "failover": {15: "Two masters"},
     "majority": {15: "fail through n1 and n2.* n[345] leads"},
     "membership": {13: "n3 is dead.*own timer", 17: "n3 is back.*all 5 views agree"},
     "partitioning": {16: r"n6 joined.*[1-9] of 24 replicas"},
@@ -40,7 +48,7 @@ PROMISES: dict[str, dict[float, str]] = {
     "rooms": {13: r"n3's \d rooms restarted.*took over room"},
     "site": {11: "n3 was killed", 19: "n3 is back"},
 }
-"""What the text of each page promises, as a pattern for the screen at each simulated second."""
+"""What the manual promises for each scenario, as a pattern for the screen at each simulated second."""
 
 
 async def test_the_stages_stay_in_the_picture_under_plain_headings() -> None:
@@ -73,10 +81,10 @@ async def test_the_dashboard_offers_no_menu_and_its_key_says_why() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("page", "fragment"), SCENARIOS, ids=[page for page, _ in SCENARIOS])
-async def test_a_scenario_shows_what_the_manual_promises(page: str, fragment: str) -> None:
+@pytest.mark.parametrize(("name", "fragment"), SCENARIOS, ids=[name for name, _ in SCENARIOS])
+async def test_a_scenario_shows_what_the_manual_promises(name: str, fragment: str) -> None:
     async with visiting(fragment) as visit:
-        for seconds, promise in PROMISES[page].items():
+        for seconds, promise in PROMISES[name].items():
             await visit.play_until(seconds)
             for size in SIZES:
                 await visit.until(partial(visit.shows, promise, size))

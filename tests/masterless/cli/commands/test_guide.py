@@ -142,7 +142,7 @@ def test_misspelled_argument_gets_a_suggestion(
         (("CLUSTERDOWN",), "inspect/redis-troubleshooting"),
         (("rotate", "secret"), "operations/security"),
         (("eventual", "consistency"), "concepts/replication"),
-        (("leader", "election"), "concepts/majority"),
+        (("leader", "election"), "concepts/architectures"),
         (("read-your-writes",), "reference/guarantees"),
         (("compare", "and", "swap"), "reference/guarantees"),
         (("fault", "tolerance"), "reference/guarantees"),
