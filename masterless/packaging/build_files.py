@@ -28,4 +28,4 @@ class BuildFiles(_build_py):
 
 
 def _manual_page_paths() -> list[str]:
-    return sorted(map(str, Path("docs").rglob("*.*")))
+    return sorted(str(path) for path in Path("docs").rglob("*") if path.is_file())

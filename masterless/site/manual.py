@@ -108,7 +108,8 @@ def build_pages(out: Path, stop: Event | None = None) -> None:
 def _copy_pages(docs: Path) -> None:
     """Copy the manual to `docs`, and adapt each page. The copy is writable even if the original is not."""
     source = manual_directory()
-    files = {path.relative_to(source).as_posix(): path for path in source.rglob("*.*")}
+    paths = filter(Path.is_file, source.rglob("*"))
+    files = {path.relative_to(source).as_posix(): path for path in paths}
     files |= {name: ROOT / path.removeprefix("../") for path, name in IMPORTED_PAGES.items()}
     files |= {path.name: path for path in THEME_FIXES}
     for name, path in files.items():
