@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 from collections import Counter
 from html import unescape
 from pathlib import Path
@@ -14,6 +15,7 @@ from markdown_it import MarkdownIt
 
 from masterless.cli.errors import CommandError
 from masterless.site.manual import HANDOUT, SCENARIO, adapt_for_site, build_pages
+from tests.support.example_files import EXAMPLES, OPERATOR_FILES, read_example
 from tui.help import manual_pages
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -82,6 +84,24 @@ def test_broken_link_fails_the_build(
     with pytest.raises(CommandError, match="absent"):
         build_pages(tmp_path / "out")
     assert not (tmp_path / "out").exists()
+
+
+@pytest.mark.slow
+def test_example_files_are_published_unchanged(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    docs, out = tmp_path / "docs", tmp_path / "out"
+    shutil.copytree(EXAMPLES, docs / "examples", ignore=shutil.ignore_patterns("shop"))
+    (docs / "operations").mkdir()
+    (docs / "README.md").write_text("# Index\n\n- [Files](operations/files.md)\n")
+    links = "".join(f"- [File](../examples/{name})\n" for name in OPERATOR_FILES)
+    (docs / "operations/files.md").write_text(f"# Files\n\n{links}")
+    monkeypatch.setattr(manual_pages, "INSTALLED_DOCS", docs)
+    build_pages(out)
+    page = (out / "operations/files.html").read_text("utf-8")
+    for name in OPERATOR_FILES:
+        assert f'href="../examples/{name}"' in page
+        assert (out / "examples" / name).read_text("utf-8") == read_example(name)
 
 
 def test_missing_generator_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -41,6 +41,11 @@ CROSSING = " ".join([*SYSTEM_SUITES, END_TO_END, "tests/compat"])
             f"tests/compat tests/docs {END_TO_END} tests/talk",
         ),
         ("docs/reference/http-api.md", "tests/docs tests/system"),
+        (
+            "docs/examples/deploy/compose.yaml",
+            "tests/docs tests/system/procedures tests/system/real",
+        ),
+        ("docs/examples/monitoring/prometheus.yml", "tests/compat tests/docs tests/system/real"),
         ("masterless/__init__.py", "tests/masterless tests/system"),
         ("tests/system/truth/judges/checks.py", "tests/system/truth"),
         ("tests/tui/golden/screen.txt", "tests/tui"),

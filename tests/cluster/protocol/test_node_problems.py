@@ -28,10 +28,12 @@ from cluster.values.snapshot import (
     RoomCode,
     VotingState,
 )
+from tests.support.example_files import read_example
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 
 PAGE = (Path(__file__).parents[3] / "docs/operations/monitoring.md").read_text("utf-8")
-RULES = yaml.safe_load(re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)[1])["groups"][0]["rules"]
+ALERTS = read_example("monitoring/masterless-alerts.yml")
+RULES = yaml.safe_load(ALERTS)["groups"][0]["rules"]
 N1, N2, N3, N9 = map(NodeId, ("n1", "n2", "n3", "n9"))
 VOTER = VotingState((N1, N2, N3), "voter", established=True)
 STRANGER = OtherClusterNode(N9, Address("h:1"), Address("h:2"), "other", "member")
@@ -154,7 +156,7 @@ def test_every_code_is_documented_and_has_one_alert():
     codes = {*REPORTS, "founder-left"}
     codes.add("ring-options-differ")  # test_ring_options.py compares it with `status`.
     assert problems_by_code(healthy_snapshots("masterless")[0].payload).keys() == codes
-    patterns = re.findall(r'masterless_problem\{code=~?"(.*?)"\}', PAGE)
+    patterns = re.findall(r'masterless_problem\{code=~?"(.*?)"\}', ALERTS)
     patterns.append("disk-error")  # Its rule uses `masterless_disk_refusing`, which old nodes have.
     for code in codes:
         assert f"`{code}`" in PAGE

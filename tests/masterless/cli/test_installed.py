@@ -24,6 +24,7 @@ from masterless import __all__ as public_names
 from masterless.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE
 from masterless.packaging.compiled_wheel import CORE
 from tests.cluster.client.support import examples, refusing_address
+from tests.support.example_files import OPERATOR_FILES, read_example
 from tests.support.setup_errors import setting_up
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
@@ -242,6 +243,16 @@ def test_installed_command_behaves_as_the_readme_describes(
             pytest.skip(f"no {python} here")
         installed = install(found, wheel, tmp_path / "environment")
     does_what_the_readme_says(installed, tmp_path / "empty")
+
+
+def test_deployment_page_leads_to_the_example_files(installed: Path, tmp_path: Path) -> None:
+    (tmp_path / "masterless").symlink_to(installed / "masterless")  # As uv and pipx do.
+    env = {**users_environment(), "PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    page = done("masterless", "help", "deploy", cwd=tmp_path, env=env).stdout
+    (command,) = [line for line in page.splitlines() if line.startswith(" find ")]
+    directory = Path(done("sh", "-c", command, cwd=tmp_path, env=env).stdout.strip())
+    for name in OPERATOR_FILES:
+        assert (directory / name).read_text("utf-8") == read_example(name)
 
 
 def does_what_the_readme_says(bin_: Path, empty: Path) -> None:

@@ -1,4 +1,4 @@
-"""A cluster that is started with the options of `deploy.md`, and operated with the manual's commands."""
+"""A cluster that is started with the options of the example unit, and operated with the manual's commands."""
 
 from __future__ import annotations
 
@@ -6,15 +6,14 @@ import json
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any, NamedTuple
 
 from masterless import Client
+from tests.support.example_files import read_example
 
-MANUAL = Path(__file__).parents[3] / "docs/operations"
 (UNIT_OPTIONS,) = re.findall(
     r"^ExecStart=\S+ node (.*)",
-    (MANUAL / "deploy.md").read_text("utf-8").replace("\\\n", ""),
+    read_example("deploy/masterless.service").replace("\\\n", ""),
     re.MULTILINE,
 )
 HOSTS = tuple(f"n{number}" for number in range(1, 9))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from random import Random
 
 import pytest
@@ -11,7 +10,7 @@ import yaml
 import masterless
 from cluster.config import SECOND
 from cluster.runtime.http_api.routes_monitoring import not_ready_reason
-from tests.system.procedures.deployment import MANUAL
+from tests.support.example_files import read_example
 from tests.system.procedures.shutdowns import History, Shutdown, all_histories, run_history
 from tests.system.procedures.simulated import commands_in
 
@@ -125,8 +124,7 @@ def test_pods_that_restart_at_new_addresses_become_ready():
 
 def test_kubernetes_example_starts_its_pods_without_waiting_for_readiness():
     """An empty pod waits for the other pods, so they must start and be resolvable while it isn't ready."""
-    page = (MANUAL / "deploy.md").read_text("utf-8")
-    (manifest,) = re.findall(r"```yaml\n(apiVersion.*?)```", page, re.DOTALL)
+    manifest = read_example("deploy/kubernetes.yaml")
     specs = {each["kind"]: each["spec"] for each in yaml.safe_load_all(manifest)}
     assert specs["Service"]["publishNotReadyAddresses"]
     assert specs["StatefulSet"]["podManagementPolicy"] == "Parallel"

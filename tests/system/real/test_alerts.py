@@ -1,4 +1,4 @@
-"""Runs the rule file of `monitoring.md` in a real Prometheus that scrapes real nodes."""
+"""Runs the example alert rules in a real Prometheus that scrapes real nodes."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ import masterless
 from cluster.runtime.http_api.server import CONNECTIONS_MAX
 from cluster.runtime.system import raise_open_file_limit
 from masterless import LocalCluster
+from tests.support.example_files import read_example
 from tests.support.loopback import free_address
 
 pytestmark = [
@@ -28,8 +29,8 @@ pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(shutil.which("prometheus") is None, reason="Prometheus is not installed"),
 ]
-PAGE = Path(__file__).parents[3] / "docs/operations/monitoring.md"
-CONFIGURATION, RULES = re.findall(r"```yaml\n(.*?)```", PAGE.read_text("utf-8"), re.DOTALL)
+CONFIGURATION = read_example("monitoring/prometheus.yml")
+RULES = read_example("monitoring/masterless-alerts.yml")
 PATIENCE_S = 90
 BROKEN_ROOM = """
 from masterless import JsonRoom

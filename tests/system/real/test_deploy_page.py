@@ -21,11 +21,14 @@ from cluster.config import SECOND, STOP_MAX_US
 from cluster.runtime.exit_status import EXIT_INVALID_OPTIONS, EXIT_PERMANENT
 from cluster.runtime.options import NodeOptions, add_arguments, options_from_args
 from cluster.values.members import Address
+from tests.support.example_files import read_example
 from tests.system.real.hosts import STARTED_WITHIN_S, Clients, Hosts, needs_hosts, until_whole
 from tests.system.real.kubernetes import StatefulSet
 
 ROOT = Path(__file__).parents[3]
 PAGE = (ROOT / "docs/operations/deploy.md").read_text("utf-8")
+UNIT = read_example("deploy/masterless.service")
+MANIFEST = read_example("deploy/kubernetes.yaml")
 PROGRAMS = ("openssl", "curl", "useradd", "unshare", "hostname")
 POD_PROGRAMS = ("openssl", "curl", "unshare", "nsenter", "tar")
 CUT_S = 15.0
@@ -43,11 +46,9 @@ exec ip netns exec {prefix}${{host#n}} unshare --uts sh -c '
 """
 
 
-def block(start: str, language: str = "sh") -> str:
-    """Return the deployment guide's code block that begins with `start`."""
-    found = re.findall(
-        rf"^```{language}\n({re.escape(start)}.*?)^```$", PAGE, re.MULTILINE | re.DOTALL
-    )
+def block(start: str) -> str:
+    """Return the deployment guide's shell block that begins with `start`."""
+    found = re.findall(rf"^```sh\n({re.escape(start)}.*?)^```$", PAGE, re.MULTILINE | re.DOTALL)
     assert len(found) == 1, f"{len(found)} blocks begin with {start!r}"
     return str(found[0])
 
@@ -172,7 +173,7 @@ def test_documented_deployment_survives_a_crash_and_a_partition(
 
     with page_hosts(5, tmp_path) as cluster:
         hosts = cluster.hosts
-        (cluster.here / "masterless.service").write_text(block("# masterless.service", "ini"))
+        (cluster.here / "masterless.service").write_text(UNIT)
         cluster.run("n1", block("mkdir credentials"))
         monkeypatch.setenv("MASTERLESS_TOKEN_FILE", str(cluster.here / "credentials/tokens"))
         for name in cluster.names:
@@ -220,7 +221,7 @@ def test_documented_kubernetes_procedures_keep_the_keys(
             assert set(pods.exit_statuses) == {0}
             print(f"{len(clients.acknowledged)} writes acknowledged, none lost")
 
-    _, manifest, _ = yaml.safe_load_all(block("apiVersion: v1", "yaml"))
+    _, manifest, _ = yaml.safe_load_all(MANIFEST)
     subprocess.run(("sh", "-ec", block("mkdir credentials")), cwd=tmp_path, check=True)
     monkeypatch.setenv("MASTERLESS_TOKEN_FILE", str(tmp_path / "credentials/tokens"))
     with Hosts(4) as hosts, StatefulSet(manifest, hosts, tmp_path) as pods:
@@ -229,7 +230,7 @@ def test_documented_kubernetes_procedures_keep_the_keys(
 
 def test_unit_does_not_restart_after_a_permanent_error() -> None:
     setting = f"RestartPreventExitStatus={EXIT_INVALID_OPTIONS} {EXIT_PERMANENT}"
-    assert setting in block("# masterless.service", "ini").splitlines()
+    assert setting in UNIT.splitlines()
 
 
 def options(command: str) -> NodeOptions:
@@ -242,7 +243,7 @@ def options(command: str) -> NodeOptions:
 
 
 def test_compose_and_kubernetes_commands_are_valid() -> None:
-    compose = yaml.safe_load(block("name: masterless", "yaml"))
+    compose = yaml.safe_load(read_example("deploy/compose.yaml"))
     assert len(compose["services"]) == 3
     for name, service in compose["services"].items():
         assert service["hostname"] == name
@@ -256,7 +257,7 @@ def test_compose_and_kubernetes_commands_are_valid() -> None:
             mounted_directory
         }
 
-    _, pods, _ = yaml.safe_load_all(block("apiVersion: v1", "yaml"))
+    _, pods, _ = yaml.safe_load_all(MANIFEST)
     template = pods["spec"]["template"]["spec"]
     (node,) = template["containers"]
     command = node["command"][-1].partition("exec ")[2]

@@ -1,8 +1,9 @@
-"""Tests of the HTTP API behind a real nginx with its default settings."""
+"""Tests of the HTTP API behind a real nginx with its default settings or the example's."""
 
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import socket
 import subprocess
@@ -12,10 +13,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from time import monotonic, sleep
 
+import aiohttp
 import pytest
 
 import masterless
 from cluster.runtime.http_api.routes_kv import encode_context_header
+from tests.support.example_files import read_example
 from tests.support.loopback import free_address
 
 NGINX = shutil.which("nginx", path=f"{os.environ['PATH']}:/usr/sbin")
@@ -25,18 +28,22 @@ pytestmark = [
     pytest.mark.skipif(NGINX is None, reason="nginx is missing; .ci/install installs it"),
 ]
 CONFIGURATION = """
-daemon off; master_process off; pid pid; events {{}}
-http {{
+daemon off; master_process off; pid pid; events {}
+http {
     access_log off;
     client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi;
     uwsgi_temp_path uwsgi; scgi_temp_path scgi;
-    upstream nodes {{ {servers} }}
-    server {{
-        listen {address};
-        location / {{ proxy_pass http://nodes; proxy_set_header Host $http_host; }}
-    }}
-}}
+    include site.conf;
+}
 """
+DEFAULT_SITE = """
+upstream nodes { server n1:7500; }
+server {
+    listen 8080;
+    location / { proxy_pass http://nodes; proxy_set_header Host $http_host; }
+}
+"""
+EXAMPLE_SITE = read_example("deploy/nginx.conf")
 
 
 def connect(address: str) -> socket.socket:
@@ -45,11 +52,13 @@ def connect(address: str) -> socket.socket:
 
 
 @contextmanager
-def nginx(folder: Path, *upstreams: str) -> Generator[str]:
+def nginx(folder: Path, *upstreams: str, site: str = DEFAULT_SITE) -> Generator[str]:
     """Run nginx in front of some addresses, which it tries in order. Yield its address."""
     address = free_address()
     servers = " ".join(f"server {upstream};" for upstream in upstreams)
-    (folder / "nginx.conf").write_text(CONFIGURATION.format(servers=servers, address=address))
+    site = re.sub(r"(server n\d:7500; )+", servers, site)
+    (folder / "site.conf").write_text(site.replace("listen 8080", f"listen {address}"))
+    (folder / "nginx.conf").write_text(CONFIGURATION)
     command = [str(NGINX), "-e", "stderr", "-p", str(folder), "-c", "nginx.conf"]
     with subprocess.Popen(command) as process:
         try:
@@ -71,11 +80,26 @@ def majority() -> Generator[list[str]]:
         yield list(cluster.addresses)
 
 
-def test_subscriber_receives_a_message_at_once(majority: list[str], tmp_path: Path) -> None:
-    with nginx(tmp_path, majority[0]) as address, masterless.Client(address) as client:
+@pytest.mark.parametrize("site", [DEFAULT_SITE, EXAMPLE_SITE], ids=["default", "example"])
+def test_subscriber_receives_a_message_at_once(
+    site: str, majority: list[str], tmp_path: Path
+) -> None:
+    with nginx(tmp_path, majority[0], site=site) as address, masterless.Client(address) as client:
         client.publish("news", "hello")
         with client.subscribe("news", history=True) as messages:
             assert next(messages).text == "hello"
+
+
+async def test_example_passes_on_the_websocket_of_a_browser(
+    majority: list[str], tmp_path: Path
+) -> None:
+    with nginx(tmp_path, *majority, site=EXAMPLE_SITE) as address:
+        origin = f"http://{address}"
+        async with (
+            aiohttp.ClientSession() as session,
+            session.ws_connect(f"{origin}/facts", origin=origin) as stream,
+        ):
+            assert await stream.receive_bytes(timeout=30)
 
 
 def test_conditional_write_that_nginx_repeats_succeeds(majority: list[str], tmp_path: Path) -> None:

@@ -20,6 +20,7 @@ from cluster.values.link_evidence import GAP_US
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import DiskUsage
 from tests.cluster.runtime.http_api.fake_node import FakeNode, exchange, http, parse, window
+from tests.support.example_files import read_example
 from tests.support.world import World
 
 N1, N3 = NodeId("n1"), NodeId("n3")
@@ -135,8 +136,9 @@ async def test_lapses_are_counted_for_each_peer_until_a_calm() -> None:
 
 def test_no_alert_advises_a_destructive_step() -> None:
     """A rule can't distinguish a network split from a loss, so it leaves such steps to `status`."""
-    actions = dict(re.findall(r"alert: (\w+).*?action: ([^\n]+)", PAGE, re.DOTALL))
-    assert len(actions) == PAGE.count("- alert:")
+    rules = read_example("monitoring/masterless-alerts.yml")
+    actions = dict(re.findall(r"alert: (\w+).*?action: ([^\n]+)", rules, re.DOTALL))
+    assert len(actions) == rules.count("- alert:")
     full_disk = "MasterlessDiskRejectsWrites"  # The operator chooses the keys to delete.
     actions[full_disk] = actions[full_disk].replace("delete keys", "")
     destructive = re.compile(r"restore|forget|accept|replace|wipe|empty|delete", re.IGNORECASE)
