@@ -24,7 +24,6 @@ GENERATORS = {
     "openapi.yaml": openapi.render,
     "python-api.md": python_page.render,
     "status.md": status_page.render,
-    "subcodes.md": status_page.render_subcodes,
     "status.schema.json": status_page.render_schema,
     "../guide/read-the-code.md": code_tour.render,
 }

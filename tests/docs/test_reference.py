@@ -17,7 +17,6 @@ from cluster.runtime.http_api.routes_streams import PipelineListJson
 from cluster.runtime.http_api.server import HttpApi
 from cluster.values.pipelines import FlowSpec, StageSpec
 from masterless import PACKAGES
-from masterless.cli.commands.guide import SEARCH_RESULTS_MAX
 from masterless.cli.settings import NamedCluster
 from tests.cluster.runtime.http_api.fake_node import FakeNode
 from tests.docs.configuration_page import (
@@ -29,8 +28,6 @@ from tests.docs.configuration_page import (
 from tests.docs.generate import GENERATORS, REFERENCE
 from tests.docs.http_errors import ERRORS
 from tests.docs.openapi import TEXT, served_operations
-from tests.docs.status_page import TABLES
-from tui.help import manual_search
 
 ROOT = REFERENCE.parents[1]
 
@@ -125,19 +122,3 @@ def test_every_setting_and_environment_variable_is_documented() -> None:
 )
 def test_parameter_is_formatted_in_an_exact_unit(name: str, value: int, expected: str) -> None:
     assert format_value(name, value) == expected
-
-
-@pytest.mark.slow
-@pytest.mark.sweep
-@pytest.mark.parametrize("system", TABLES)
-def test_help_finds_every_subcode_of_an_external_system(
-    system: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    sections = list(manual_search._read_sections())
-    monkeypatch.setattr(manual_search, "_read_sections", lambda: sections)
-    rows = [row for section in TABLES[system].sections for row in section.rows]
-    subcodes = [subcode.rstrip("*-") for row in rows for subcode in row.subcodes]
-    assert subcodes
-    for subcode in subcodes:
-        shown = manual_search.search_manual(subcode)[:SEARCH_RESULTS_MAX]
-        assert "reference/subcodes" in [result.page for result in shown], subcode

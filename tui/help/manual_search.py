@@ -1,10 +1,9 @@
-"""Searches the manual for `help`: its full text, and the generated tables of codes."""
+"""Searches the manual for `help`: its full text, and the generated table of HTTP error codes."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
 from tui.help.manual_pages import page_files
@@ -21,8 +20,7 @@ _EXCERPT_CHARACTERS: Final = 70
 """The length of an excerpt on each side of the match."""
 _HEADING_WEIGHT: Final = 10
 """The number of matches in the text that a match in the heading or the page's name is worth."""
-_CODE_PAGES: Final = ("reference/status", "reference/subcodes", "reference/http-api")
-"""The generated pages that have tables of codes."""
+_ERROR_PAGE: Final = "reference/http-api"
 _GLOSSARY_PAGE: Final = "reference/glossary"
 
 
@@ -52,57 +50,44 @@ def search_manual(query: str) -> list[SearchResult]:
     return _define(" ".join(words)) + _best_first(results)
 
 
-def look_up_code(code: str) -> list[SearchResult]:
-    """Return the table rows that define a reason code, a subcode or an HTTP error code. The excerpt
-    of each result is the whole row. A reason code also gets one result for each section that has
-    subcodes for it.
-    """
+def look_up_error(code: str) -> list[SearchResult]:
+    """Return the table rows that define an HTTP error code. Each excerpt is a whole row."""
     results = []
-    subcodes: dict[tuple[str, str], list[str]] = {}
-    for page, heading, row in _read_code_rows():
-        declared = _declared_codes(row)
-        if "Subcode" in row and f"`{code}`" in row["Code"]:
-            subcodes.setdefault((page, heading), []).extend(declared)
-        if any(fnmatchcase(code, pattern.lower()) for pattern in declared):
+    for heading, row in _read_error_rows():
+        if code in _declared_codes(row):
             fields = [f"{column}: {cell}." for column, cell in row.items() if column != "Meaning"]
             text = _plain_text(" ".join((row["Meaning"], *fields)))
-            results.append(SearchResult(page, heading, text, score=0))
-    for (page, heading), names in subcodes.items():
-        if names:
-            text = f"Subcodes of {code}: {', '.join(dict.fromkeys(names))}."
-            results.append(SearchResult(page, heading, text, score=0))
+            results.append(SearchResult(_ERROR_PAGE, heading, text, score=0))
     return results
 
 
-def code_names() -> Iterator[str]:
-    """Yield the codes that `look_up_code` finds. A pattern contributes its fixed part."""
-    for _page, _heading, row in _read_code_rows():
-        for pattern in _declared_codes(row):
-            yield pattern.removesuffix("*")
+def error_codes() -> Iterator[str]:
+    """Yield the codes that `look_up_error` finds."""
+    for _heading, row in _read_error_rows():
+        yield from _declared_codes(row)
 
 
 def _declared_codes(row: dict[str, str]) -> list[str]:
-    """Return the codes that a row defines. A code that ends with * is a pattern."""
-    return re.findall(r"`([^`]+)`", row.get("Subcode", row["Code"]))
+    return re.findall(r"`([^`]+)`", row["Code"].lower())
 
 
-def _read_code_rows() -> Iterator[tuple[str, str, dict[str, str]]]:
-    """Yield the page name, the heading and the cells by column, for each row of a table of codes."""
-    for page, path in page_files().items():
-        if page not in _CODE_PAGES:
-            continue
-        heading = ""
-        columns: list[str] = []
-        for line in path.read_text(encoding="utf-8").splitlines():
-            cells = line.strip("| ").split(" | ")
-            if line.startswith("#"):
-                heading = line.lstrip("# ")
-            elif not line.startswith("|"):
-                columns = []
-            elif cells[0] == "Code":
-                columns = cells
-            elif len(cells) == len(columns):
-                yield page, heading, dict(zip(columns, cells, strict=True))
+def _read_error_rows() -> Iterator[tuple[str, dict[str, str]]]:
+    """Yield the heading and the cells by column, for each row of a table of error codes."""
+    path = page_files().get(_ERROR_PAGE)
+    if path is None:
+        return
+    heading = ""
+    columns: list[str] = []
+    for line in path.read_text(encoding="utf-8").splitlines():
+        cells = line.strip("| ").split(" | ")
+        if line.startswith("#"):
+            heading = line.lstrip("# ")
+        elif not line.startswith("|"):
+            columns = []
+        elif cells[0] == "Code":
+            columns = cells
+        elif len(cells) == len(columns):
+            yield heading, dict(zip(columns, cells, strict=True))
 
 
 def _search_phrase(sections: list[Section], phrase: str) -> list[SearchResult]:

@@ -35,7 +35,7 @@ class Rule(Struct, frozen=True):
     requests fail for any reason.
     """
     description: str
-    """The explanation in the status reference."""
+    """The explanation that `help CODE` prints."""
     advice: tuple[Advice, ...] = ()
     """The functions that give the steps for a masterless cluster. Each runs once, with all findings
     whose rules name it, even if they are superseded or there are none.

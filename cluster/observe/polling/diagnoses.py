@@ -2,14 +2,16 @@
 
 A health check only detects a problem. The row for the finding's code and subcode declares the effect
 on clients, and `cluster.observe.sources.service_claims` derives the severity from the rows of all alarms in a poll.
-The tables also generate docs/reference/subcodes.md.
+`help CODE` prints the rows.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from importlib import import_module
 from typing import Final, Literal, NamedTuple
 
+from cluster.observe.polling.registry import ENGINES
 from cluster.values.observer.findings import Finding, FindingCode
 
 Effect = Literal["affected", "at-risk", "none"]
@@ -46,7 +48,7 @@ class Diagnosis(NamedTuple):
 
 
 class Section(NamedTuple):
-    """The rows about one system, which form one section of the reference."""
+    """The rows about one system, which `help codes SYSTEM` lists."""
 
     title: str
     rows: tuple[Diagnosis, ...]
@@ -75,6 +77,15 @@ class DiagnosisTable:
     def subcodes_with(self, trait: Trait) -> tuple[str, ...]:
         """Return the subcodes of the rows that have a trait."""
         return tuple(name for row in self.rows() if row.trait == trait for name in row.subcodes)
+
+
+def load_tables() -> dict[str, DiagnosisTable]:
+    """Import the table of each adapter in the registry, and return it by the package's last name."""
+    packages = dict.fromkeys(engine.adapter.rpartition(".")[0] for engine in ENGINES.values())
+    return {
+        package.rpartition(".")[2]: import_module(f"{package}.diagnoses").DIAGNOSES
+        for package in packages
+    }
 
 
 SHARED: Final = Section(

@@ -18,6 +18,7 @@ from masterless.cli.output import say
 from masterless.cli.parser import Commands, suggest_closest
 from masterless.cli.text.help_layout import format_entry, wrap_to_terminal
 from tui.help import manual_pages
+from tui.help.code_index import finding_names, finding_spellings, refers_to
 from tui.help.manual_pages import (
     INDEX,
     ROOT,
@@ -28,7 +29,7 @@ from tui.help.manual_pages import (
     resolve_page_link,
 )
 from tui.help.manual_pages import PACKAGES as PACKAGES
-from tui.help.manual_search import SearchResult, code_names, look_up_code, search_manual
+from tui.help.manual_search import SearchResult, error_codes, look_up_error, search_manual
 
 WIDTH_MAX: Final = 100
 SEARCH_RESULTS_MAX: Final = 8
@@ -40,10 +41,16 @@ LINK: Final = r"(!?)\[([^\]]*)\]\((?![a-z]+://)([^)#]*)(?:#[^)]*)?\)"
 _CODE_BLOCK: Final = r"(?ms:^```.*?^```)"
 HELP_ENDS: Final = (
     "Without an argument, `help` lists all commands and pages. `help terms` lists all terms. "
+    "`help CODE`, `help SUBCODE` and `help CODE/SUBCODE` explain a finding of `status`. `help codes` "
+    "lists all codes, and `help codes SYSTEM` lists the findings for an external system, such as redis. "
     "For any other text, `help` searches the manual."
 )
 GLOSSARY: Final = ("terms", "glossary")
 """The words that list all terms."""
+CODE_LISTS: Final = ("codes", "subcodes")
+"""The words that list the codes of `status` with their subcodes."""
+_CODE_SIMILARITY_MIN: Final = 0.85
+"""The similarity to a code, from 0 to 1, at which search results start with a suggestion."""
 COMPLETION_ENDS: Final = """\
 To enable completion, add these lines to the startup file of your shell.
 
@@ -79,10 +86,13 @@ FUNCTION_words() {
 
 def add_help_commands(commands: Commands) -> None:
     command = commands.add(
-        "help", show_help, "Show a manual page, a command's options, or a term's definition"
+        "help", show_help, "Show a manual page, or explain a command, a term or a status code"
     )
     command.add_argument(
-        "word", nargs="?", metavar="PAGE|COMMAND|TERM", help="Manual page, command or term to show"
+        "word",
+        nargs="?",
+        metavar="PAGE|COMMAND|TERM|CODE",
+        help="Manual page, command, term or status code to show",
     )
     command.add_argument(
         "rest", nargs="*", help=argparse.SUPPRESS
@@ -113,8 +123,8 @@ def show_help(args: argparse.Namespace) -> ExitStatus:
     If the name matches several topics, use the first match in this order: the current or earlier
     name of a manual page, a command, the exact name of a glossary term, the last part of a manual
     page's name, and any other spelling of a glossary term. If no topic matches, search the manual.
-    An address with an anchor shows only that section. If the name is also a code, its entries
-    follow the topic, or precede the search results.
+    An address with an anchor shows only that section. If the name is also a code, its explanation
+    follows the topic, or precedes the search results.
     """
     from tui.help.terms import TERM_NAMES, look_up
 
@@ -127,11 +137,15 @@ def show_help(args: argparse.Namespace) -> ExitStatus:
         message = f"the text is longer than {TOPIC_CHARACTERS_MAX} characters; search for a few of its words"
         raise CommandError(message, EXIT_USAGE)
     name = topic.lower()
+    if code_list := _code_list_text(name, args.prog):
+        say(code_list)
+        return EXIT_OK
     written_address = re.sub(r"^(?:\./)?docs/|\.md(?=#|$)", "", name)
     page, _, anchor = written_address.partition("#")
     path = page_files().get(page)
     stems = full_names_by_short_name()
-    code_entries = look_up_code(name)
+    error_entries = look_up_error(name)
+    finding = _finding_text(name, args.prog)
     if path is not None and (section := find_section(path.read_text(encoding="utf-8"), anchor)):
         show_page(
             f"{section}\n\nRun `{args.prog} help {page}` for the whole page.", args.prog, page
@@ -140,29 +154,84 @@ def show_help(args: argparse.Namespace) -> ExitStatus:
         note = f"\nRun `{args.prog} {name} --help` for the options of the command.\n"
         _show_manual_file(path, args.prog, note if name in commands.parsers else "")
     elif name in commands.parsers:
-        say(commands.parsers[name].format_help().rstrip())
-        if name in TERM_NAMES:
-            say(f"\n{_glossary_text(name, args.prog, ())}")
-        for related in page_files():
-            if related.rpartition("/")[2] == name:
-                say(f"\nManual: {args.prog} help {related}")
+        _show_command(name, commands, args.prog)
     elif name in stems and name not in (*GLOSSARY, *TERM_NAMES):
         term = look_up(name)
         note = f"\nRun `{args.prog} help {term.name}` for a short definition.\n" if term else ""
         _show_manual_file(page_files()[stems[name]], args.prog, note)
-    elif (
-        name not in GLOSSARY
-        and (name.startswith("-") or look_up(name) is None)
-        and (found := _format_search_results(topic, args.prog, code_entries))
-    ):
+    elif name in GLOSSARY or (not name.startswith("-") and look_up(name)):
+        say(_glossary_text(topic, args.prog, ()))
+    elif found := _search_text(topic, args.prog, finding, error_entries):
         say(found)
         return EXIT_OK
     else:
-        other_topics = (*page_files(), *stems, *commands.parsers, *code_names())
-        say(_glossary_text(topic, args.prog, other_topics))
-    for entry in code_entries:
-        say(f"\n{_format_result(entry, args.prog)}")
+        codes = (*finding_spellings(), *error_codes())
+        say(_glossary_text(topic, args.prog, (*page_files(), *stems, *commands.parsers, *codes)))
+    _show_codes_after_topic(name, args.prog, finding, error_entries)
     return EXIT_OK
+
+
+def _show_command(name: str, commands: Commands, prog: str) -> None:
+    """Show the options of a command, and the term and the pages that have its name."""
+    from tui.help.terms import TERM_NAMES
+
+    say(commands.parsers[name].format_help().rstrip())
+    if name in TERM_NAMES:
+        say(f"\n{_glossary_text(name, prog, ())}")
+    for related in page_files():
+        if related.rpartition("/")[2] == name:
+            say(f"\nManual: {prog} help {related}")
+
+
+def _show_codes_after_topic(
+    name: str, prog: str, finding: str, error_entries: list[SearchResult]
+) -> None:
+    if finding:
+        say(f"\n{wrap_to_terminal(f'In the output of `status`, {name} also names a finding:')}")
+        say(f"\n{finding}")
+    for entry in error_entries:
+        say(f"\n{_format_result(entry, prog)}")
+
+
+def _code_list_text(name: str, prog: str) -> str:
+    """Return the text of `help codes [SYSTEM]`, or an empty string for any other topic."""
+    word, _, system = name.partition(" ")
+    if word not in CODE_LISTS or " " in system:
+        return ""
+    from masterless.cli.text.codes import list_codes, list_system_findings
+
+    return list_system_findings(system) if system else list_codes(prog)
+
+
+def _finding_text(name: str, prog: str) -> str:
+    """Return the explanation of a code or a subcode, or an empty string for any other name."""
+    if not any(refers_to(name, each) for each in finding_names()):
+        return ""
+    from masterless.cli.text.codes import explain
+
+    return explain(name, prog)
+
+
+def _search_text(topic: str, prog: str, finding: str, error_entries: list[SearchResult]) -> str:
+    """Return the explanation `finding` and the search results, or an empty string if there is neither.
+
+    A code with a hyphen or a slash isn't searched for, because it isn't also an ordinary word.
+    """
+    looks_like_code = re.fullmatch(r"\w+[-/]\S+", topic) is not None
+    if finding and looks_like_code:
+        return "\n\n".join((finding, *(_format_result(each, prog) for each in error_entries)))
+    results = _format_search_results(topic, prog, error_entries)
+    if results and looks_like_code:
+        return "\n\n".join((*_suggest_code(topic, prog), results))
+    return "\n\n".join(filter(None, (finding, results)))
+
+
+def _suggest_code(topic: str, prog: str) -> list[str]:
+    """Return a sentence about the code that `topic` might be a misspelling of, if there is one."""
+    from difflib import get_close_matches
+
+    similar = get_close_matches(topic.lower(), finding_spellings(), 1, _CODE_SIMILARITY_MIN)
+    return [wrap_to_terminal(f"Did you mean `{prog} help {code}`?") for code in similar]
 
 
 def _list_topics(commands: Commands, prog: str) -> None:
@@ -181,6 +250,7 @@ def _list_topics(commands: Commands, prog: str) -> None:
     say(f"\n{wrap_to_terminal(f'Commands (`{prog} --help` describes them):')}")
     say(wrap_to_terminal(", ".join(sorted(commands.parsers)), "  "))
     terms = f"Run `{prog} help TERM` to define a term such as quorum, or `{prog} help terms` to list the terms."
+    terms += f" Run `{prog} help CODE` to explain a code of `status`, or `{prog} help codes` to list the codes."
     terms += " Any other text is searched for in the manual."
     say(f"\n{wrap_to_terminal(terms)}")
 
@@ -195,13 +265,13 @@ def _format_result(result: SearchResult, prog: str) -> str:
     return f"{title}\n{format_entry('', result.excerpt, 2)}"
 
 
-def _format_search_results(query: str, prog: str, code_entries: list[SearchResult]) -> str:
-    """List `code_entries`, and then the other sections that mention `query`. Return an empty string
+def _format_search_results(query: str, prog: str, error_entries: list[SearchResult]) -> str:
+    """List `error_entries`, and then the other sections that mention `query`. Return an empty string
     if there is nothing to list.
     """
-    listed = {(entry.page, entry.heading) for entry in code_entries}
+    listed = {(entry.page, entry.heading) for entry in error_entries}
     results = [each for each in search_manual(query) if (each.page, each.heading) not in listed]
-    shown = code_entries + results[:SEARCH_RESULTS_MAX]
+    shown = error_entries + results[:SEARCH_RESULTS_MAX]
     entries = [_format_result(each, prog) for each in shown]
     if len(results) > SEARCH_RESULTS_MAX:
         more = f"Showing {SEARCH_RESULTS_MAX} of {len(results)} sections. Add a word to narrow the search."
@@ -316,6 +386,8 @@ def completion_command(args: argparse.Namespace) -> ExitStatus:
                 *page_files(),
                 *commands.parsers,
                 *(t for t in TERM_NAMES if " " not in t),
+                *CODE_LISTS,
+                *(name for name in finding_names() if "/" not in name),
             ]
     script = shtab.complete(commands.top, args.shell)
     say(_patch_colon_completion(script) if args.shell == "bash" else script)

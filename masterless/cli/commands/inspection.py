@@ -79,6 +79,7 @@ missing, the nodes disagree about membership, or a member is suspect, dead or re
 `reasons` field lists the problems. If no problem was found but something couldn't be checked, the first
 line starts with "Unverified", and the exit status is 4. --wait has the same exit statuses, and also exits with 1 if the
 cluster is still recovering at the time limit. It doesn't wait for a problem or a check that waiting can't change.
+The command `help CODE` explains the `word` or the `subcode` of a finding, and `help codes` lists all codes.
 """
 
 
