@@ -76,6 +76,7 @@ def key_presses(slide: Slide) -> int:
     return slide.steps + holds + sum(cue.trigger.kind == "key" for cue in slide.cues)
 
 
+@pytest.mark.slow
 def test_main_talk_leaves_ten_minutes_for_questions() -> None:
     assert len(main_slides()) <= MAIN_SLIDES_MAX
     assert all(slide.seconds for slide in main_slides())

@@ -138,6 +138,7 @@ def test_answer_takes_few_keys_and_names_a_text_to_point_at(answer: Answer) -> N
     assert answer.texts
 
 
+@pytest.mark.slow
 async def test_every_command_parses() -> None:
     spans = {span for answer in ANSWERS for step in answer.steps for span in step}
     commands = [span.removeprefix(":") for span in spans if span.startswith(":")]

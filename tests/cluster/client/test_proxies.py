@@ -52,6 +52,7 @@ def repeat_on_a_node_without_a_master(forward: Forward) -> HttpReply:
     return NO_MASTER
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("status", [502, 503, 504])
 def test_error_of_a_proxy_is_retried_only_if_that_is_safe(status: int) -> None:
     page = error_page(status)

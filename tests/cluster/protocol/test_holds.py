@@ -67,6 +67,7 @@ def test_dead_member_stays_on_the_ring_until_the_hold_ends(world) -> None:
     assert victim not in snapshot(world, peer).ring.members
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("remaining", "is_removed"), [(("hint-expiry",), True), ((), False)])
 def test_hold_that_releases_only_the_removal_skips_its_timeout(remaining, is_removed) -> None:
     membership = replace(QUICK.membership, evict_after_us=60 * SECOND)

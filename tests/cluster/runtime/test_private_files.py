@@ -164,6 +164,7 @@ def test_log_leaves_a_pipe_unchanged(tmp_path: Path) -> None:
     assert mode(pipe) == 0o666
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stream", ["stdout", "stderr"])
 def test_log_leaves_the_file_of_a_redirected_stream_unchanged(tmp_path: Path, stream: str) -> None:
     program = f"from cluster.runtime.node_log import *; BoundedLogFile('/dev/{stream}').write('x')"

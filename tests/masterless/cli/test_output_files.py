@@ -35,6 +35,7 @@ def run(words: str) -> int:
         return error.code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", COMMANDS)
 def test_output_replaces_its_own_kind_and_no_other_file(name, capsys):
     assert run(f"{COMMANDS[name]} {name}") == run(f"{COMMANDS[name]} {name}") == 0
@@ -45,6 +46,7 @@ def test_output_replaces_its_own_kind_and_no_other_file(name, capsys):
     assert "Choose another name" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_directory_of_histories_keeps_another_file_with_the_same_name():
     assert run(f"{SIM} --elle elle") == run(f"{SIM} --elle elle") == 0
     file = next(Path("elle").iterdir())

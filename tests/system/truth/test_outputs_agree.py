@@ -72,12 +72,14 @@ def contradictions_in(scenario: Scenario, run: type[ScenarioRun] = ScenarioRun) 
     return contradictions([(scene.view, scene.now) for scene in run(scenario).scenes()])
 
 
+@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.parametrize("name", cases(ADAPTER_VIEWS))
 def test_outputs_agree_about_an_external_system(name: str) -> None:
     assert not contradictions(ADAPTER_VIEWS[name]())
 
 
+@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.parametrize("name", cases(SIMULATED))
 def test_outputs_agree_in_an_example(name: str) -> None:

@@ -134,6 +134,7 @@ def write_to_one_disk() -> tuple[User, str, str]:
     return user, only, other
 
 
+@pytest.mark.slow
 def test_write_on_a_wiped_disk_is_lost_until_the_user_writes_again() -> None:
     user, only, other = write_to_one_disk()
     assert user.check == ("pending", "0 of 2 lost")
@@ -152,6 +153,7 @@ def test_write_on_a_wiped_disk_is_lost_until_the_user_writes_again() -> None:
     assert user.check == ("no", "1 of 3 lost")
 
 
+@pytest.mark.slow
 def test_loss_is_found_after_the_user_has_turned_to_another_key() -> None:
     user, only, other = write_to_one_disk()
     user.put("bob", other)
@@ -161,6 +163,7 @@ def test_loss_is_found_after_the_user_has_turned_to_another_key() -> None:
     assert not any(v.value for audit in user.audits for r in audit.stored for v in r.siblings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill", "pause"])
 def test_read_is_stale_while_an_absent_node_has_the_write(fault: str) -> None:
     user, only, other = write_to_one_disk()
@@ -169,6 +172,7 @@ def test_read_is_stale_while_an_absent_node_has_the_write(fault: str) -> None:
     assert not user.has_alarm
 
 
+@pytest.mark.slow
 def test_paused_node_delays_the_verdict() -> None:
     user, only, other = write_to_one_disk()
     user.play(f"pause {other}", f"wipe {only}", 4)
@@ -177,6 +181,7 @@ def test_paused_node_delays_the_verdict() -> None:
     assert user.check == ("no", "1 of 2 lost")
 
 
+@pytest.mark.slow
 def test_write_that_a_former_master_discards_is_lost() -> None:
     user = User(architecture="failover")
     user.put("alice", "n1")
@@ -187,6 +192,7 @@ def test_write_that_a_former_master_discards_is_lost() -> None:
     assert user.lost == {("alice", discarded)}
 
 
+@pytest.mark.slow
 def test_only_the_latest_keys_are_audited_and_counted() -> None:
     user = User()
     for number in range(KEYS_MAX + 2):
@@ -227,6 +233,7 @@ def act_at_random(user: User, rng: Random) -> None:
     user.play(*steps)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("architecture", "seed"),
     [

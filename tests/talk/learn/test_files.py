@@ -79,6 +79,7 @@ def test_damaged_or_edited_progress_file_keeps_its_lessons(content: bytes, tmp_p
     assert CompletedLessons(path).names >= {"one", "two"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("content", [b"\xff\x81\none\n", "one\r\n".encode("utf-16")])
 def test_progress_file_in_another_encoding_is_reported_and_not_replaced(
     content: bytes,

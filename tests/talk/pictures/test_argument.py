@@ -174,6 +174,7 @@ def test_pictures_stay_inside_any_terminal(title: str) -> None:
                     assert_known_roles(frame)
 
 
+@pytest.mark.slow
 @BOTH_PACES
 def test_question_about_lost_writes_ends_on_a_lost_write(pace: Pace) -> None:
     *_, one_disk, both_disks = steps_of("Can an acknowledged write be lost", pace)

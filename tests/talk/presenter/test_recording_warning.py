@@ -140,6 +140,7 @@ async def test_recording_of_the_python_cluster_is_reported(tmp_path: Path) -> No
         assert talk.moment().recording_warning
 
 
+@pytest.mark.slow
 async def test_live_model_beside_recorded_beam_nodes_is_partly_recorded() -> None:
     cue = fenced("cue", "start nodes=1 answers=1\non key\nbeam crash room-3")
     async with replayed(fenced("live", "nodes") + cue) as talk:

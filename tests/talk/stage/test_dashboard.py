@@ -131,6 +131,7 @@ async def test_q_after_the_dashboard_asks_however_late_or_often_it_is_pressed() 
         assert stage.app.has_quit
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", ["q", "escape"])
 async def test_cancelling_a_pending_dashboard_stays_on_the_slide_and_q_then_asks(key: str) -> None:
     async with open_stage() as stage:

@@ -40,6 +40,7 @@ def ring_of(stage: Stage) -> set[str]:
     return set(stage.talk.view.nodes["n1"].ring.members)
 
 
+@pytest.mark.slow
 async def test_command_that_is_typed_during_a_reset_reaches_the_new_dashboard(monkeypatch) -> None:
     async with open_deck(DECK) as stage:
         await stage.press("D")
@@ -52,6 +53,7 @@ async def test_command_that_is_typed_during_a_reset_reaches_the_new_dashboard(mo
         assert set(stage.running) == {"n1", "n2", "n4", "n5"}
 
 
+@pytest.mark.slow
 async def test_reset_reopens_the_dashboard_on_the_chosen_cluster_with_the_same_theme() -> None:
     async with open_deck(DECK) as stage:
         await stage.press("D")
@@ -89,6 +91,7 @@ async def test_reset_is_not_offered_on_another_slide_or_in_a_rehearsal(
         assert (stage.app.dashboard.state.notice, stage.talk.renewed) == (NO_RESET, 1)
 
 
+@pytest.mark.slow
 async def test_dead_node_stays_on_the_ring_until_each_release() -> None:
     async with open_deck(DECK) as stage:
         await stage.press("D")
@@ -108,6 +111,7 @@ async def test_dead_node_stays_on_the_ring_until_each_release() -> None:
             assert victim not in ring_of(stage)
 
 
+@pytest.mark.slow
 async def test_hold_ends_when_the_node_returns() -> None:
     async with open_deck(DECK) as stage:
         await stage.press("D")
@@ -119,6 +123,7 @@ async def test_hold_ends_when_the_node_returns() -> None:
         assert not held_timers(stage.talk.view)
 
 
+@pytest.mark.slow
 async def test_another_slide_removes_a_dead_node_without_a_release() -> None:
     async with open_deck(DECK, 1) as stage:
         await stage.press("D")

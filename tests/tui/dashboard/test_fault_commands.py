@@ -71,6 +71,7 @@ async def test_fault_on_an_attached_cluster_needs_confirmation() -> None:
     assert "cut n1 n2" not in hands.done
 
 
+@pytest.mark.slow
 async def test_modifier_key_does_not_answer_a_confirmation() -> None:
     hands = ready()
     app = dashboard(

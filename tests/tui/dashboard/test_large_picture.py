@@ -96,6 +96,7 @@ def large_letters(text: str, rows: int) -> list[str]:
     return [row.strip() for row in letters]
 
 
+@pytest.mark.slow
 async def test_z_replaces_the_panels_until_z_or_escape() -> None:
     async with simulated_user() as user:
         for keys, has_panels in [
@@ -114,6 +115,7 @@ async def test_help_and_the_footer_of_a_talk_name_the_shortcut() -> None:
         assert re.search(r"z +Enlarge", user.screen())
 
 
+@pytest.mark.slow
 async def test_cards_follow_the_disks_through_a_failure() -> None:
     async with speaker() as user:
         for steps in (["n1 put A"], ["kill n5", 5], ["n1 put B"], ["start n5", 5]):
@@ -122,6 +124,7 @@ async def test_cards_follow_the_disks_through_a_failure() -> None:
         assert outcomes(user) == {"B": "KEPT"}
 
 
+@pytest.mark.slow
 async def test_own_requests_have_arrows() -> None:
     async with speaker("n1 put A") as user:
         assert re.search(r"put.* A .*▶(?s:.*)write A .*▶(?s:.*)◀.* saved", text_of(user, 80, 24))
@@ -129,6 +132,7 @@ async def test_own_requests_have_arrows() -> None:
         assert re.search(r"get cart .*▶(?s:.*)◀.* got A", text_of(user, 80, 24))
 
 
+@pytest.mark.slow
 async def test_large_capitals_come_with_the_exact_spelling() -> None:
     async with speaker("n1 put A") as user:
         assert cards(picture(user, 80, 24))["n1"][:-1] == large_letters("A", 10)
@@ -136,11 +140,13 @@ async def test_large_capitals_come_with_the_exact_spelling() -> None:
         assert cards(picture(user))["n1"][:-1] == [*large_letters("MILK", 3), "milk"]
 
 
+@pytest.mark.slow
 async def test_each_long_sibling_has_its_own_row() -> None:
     async with speaker("split n1,n2", 8, "n1 put potatoes", "n4 put tomatoes", "heal", 8) as user:
         assert sorted(cards(picture(user, 80, 24))["n1"][:-1]) == ["potatoes", "tomatoes"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("architecture", "words"),
     [("masterless", ["KEPT", "KEPT"]), ("failover", ["KEPT", "LOST"]), ("majority", ["KEPT", "REFUSED"])],
@@ -153,6 +159,7 @@ async def test_outcomes_of_a_split_agree_with_the_disks(architecture, words) -> 
         assert {value for value, word in shown.items() if word == "KEPT"} == stored
 
 
+@pytest.mark.slow
 async def test_write_is_lost_only_when_its_last_disk_is_wiped() -> None:
     async with speaker("n1 put A", "isolate n5", 6) as user:
         await user.press(*":quorum w=1", "enter", seconds=0)
@@ -163,6 +170,7 @@ async def test_write_is_lost_only_when_its_last_disk_is_wiped() -> None:
         assert outcomes(user) == {"B": "LOST"}
 
 
+@pytest.mark.slow
 async def test_replaced_write_is_not_called_lost() -> None:
     async with speaker("split n1,n2", 8, "n1 put A", "n2 put B", "heal", 8) as user:
         assert outcomes(user) == {"B": "KEPT"}
@@ -170,6 +178,7 @@ async def test_replaced_write_is_not_called_lost() -> None:
         assert outcomes(user) == {}
 
 
+@pytest.mark.slow
 async def test_outcome_gives_way_to_a_later_change() -> None:
     async with speaker("n1 put A", "kill n5", 5, "start n5", 5) as user:
         assert outcomes(user) == {"A": "KEPT"}
@@ -177,12 +186,14 @@ async def test_outcome_gives_way_to_a_later_change() -> None:
         assert outcomes(user) == {}
 
 
+@pytest.mark.slow
 async def test_large_cluster_shows_the_replicas_and_counts_the_other_nodes() -> None:
     async with speaker("n1 put A", nodes=20, partitions=0) as user:
         assert drawn_values(user, 80, 24) == stored_values(user)
         assert f"+{20 - len(cards(picture(user, 80, 24)))}" in text_of(user, 80, 24)
 
 
+@pytest.mark.slow
 async def test_small_window_explains_how_to_return() -> None:
     async with speaker("n1 put A", "split n1,n2", 8) as user:
         for size in ((36, 24), (80, 12)):

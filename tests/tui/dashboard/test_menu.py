@@ -132,6 +132,7 @@ def test_step_mode_opens_with_the_nodes_and_a_write(
     assert {"offer:write", *scenes[0].view.nodes} <= targets
 
 
+@pytest.mark.slow
 def test_each_waiting_arrow_selects_its_message(scenes: tuple[Scene, Scene]) -> None:
     frame = paint_screen("messages", scenes[1], 120, 36)
     rows = enumerate(frame.lines())

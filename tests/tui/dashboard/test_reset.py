@@ -54,6 +54,7 @@ def offered(app: MasterlessApp) -> bool:
     return "reset" in completions("re", scene.view, can_inject_faults=True, scene=scene)
 
 
+@pytest.mark.slow
 async def test_reset_keeps_the_theme_and_the_omitted_size():
     app = resettable()
     async with app.run_test(size=(80, 24)) as pilot:
@@ -71,6 +72,7 @@ def key_events(text: str) -> list[Key]:
     return [Key(names.get(character, character), character) for character in text]
 
 
+@pytest.mark.slow
 async def test_keys_during_a_reset_reach_the_next_dashboard_in_order():
     first, second = resettable(), resettable()
     async with first.run_test(size=(80, 24)) as pilot:
@@ -91,6 +93,7 @@ def test_refusal_names_every_place_within_one_line():
     assert len(NO_RESET) <= 72
 
 
+@pytest.mark.slow
 async def test_quitting_during_a_reset_starts_no_cluster():
     app = resettable()
     async with app.run_test(size=(80, 24)) as pilot:
@@ -101,6 +104,7 @@ async def test_quitting_during_a_reset_starts_no_cluster():
     assert app.next_cluster is None
 
 
+@pytest.mark.slow
 async def test_reset_is_neither_offered_nor_run_where_it_cannot_work():
     app = dashboard(hands=FakeHands())
     async with app.run_test(size=(80, 24)) as pilot:

@@ -17,6 +17,7 @@ async def enter(user: SimulatedUser, line: str) -> None:
     await user.wait(1)
 
 
+@pytest.mark.slow
 async def test_kill_and_start_take_a_list_or_all() -> None:
     async with simulated_user() as user:
         await enter(user, "kill n2, n4")
@@ -27,6 +28,7 @@ async def test_kill_and_start_take_a_list_or_all() -> None:
         assert len(running(user)) == 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "words"),
     [
@@ -45,6 +47,7 @@ async def test_a_list_with_a_wrong_node_changes_nothing(line: str, words: str) -
         assert running(user) == {"n1", "n3", "n4", "n5"}
 
 
+@pytest.mark.slow
 async def test_p_without_a_selection_resumes_the_paused_node() -> None:
     async with simulated_user() as user:
         await enter(user, "pause n3")

@@ -86,6 +86,7 @@ def outcomes() -> list[Outcome]:
     return [watch(fault) for fault in faults.values()]
 
 
+@pytest.mark.slow
 def test_each_fault_has_a_mark_of_its_own(outcomes: list[Outcome]) -> None:
     faults_by_label: dict[str, str] = {}
     for each in outcomes:
@@ -141,6 +142,7 @@ def test_no_fault_leaves_the_claim_that_nothing_has_failed(outcomes: list[Outcom
     assert claims == ["add"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "repair"),
     [("cut n1 > n2", "heal"), ("slow n4 50ms", "slow n4 nothing"), ("drain n4", "undrain n4")],
@@ -152,6 +154,7 @@ def test_requests_return_after_the_repair(fault: str, repair: str) -> None:
     assert any(story_of(cluster.run(1).scene).has_client for _ in range(WATCHED_S))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["leave n2", "cut n1 > n2"])
 def test_request_of_the_user_replaces_the_picture_of_a_fault(fault: str) -> None:
     run = ControlledRun().run(fault, 2)
@@ -172,12 +175,14 @@ async def test_departure_stays_on_the_dashboard_while_other_clients_write() -> N
             assert not story_of(scene).has_client
 
 
+@pytest.mark.slow
 def test_picture_of_a_cut_is_stored_with_the_view() -> None:
     view = busy_cluster().run("cut n1 > n2", 8).view
     assert view.episodes.links[0].messages
     assert msgpack.decode(encode_view(view), type=ClusterView).episodes.links == view.episodes.links
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["kill", "stop", "leave"])
 def test_menu_offers_no_link_fault_of_an_exited_node(command: str) -> None:
     cluster = busy_cluster().run(f"{command} {NODE}", 3)
@@ -186,6 +191,7 @@ def test_menu_offers_no_link_fault_of_an_exited_node(command: str) -> None:
         assert {fault.order for fault in faults if fault.nodes[-1:] == (NODE,)} <= {"start", "wipe"}
 
 
+@pytest.mark.slow
 def test_cut_to_a_node_that_has_left_is_refused() -> None:
     cluster = busy_cluster().run("leave n2", 3)
     assert cluster.respond_to(parse_fault("cut n1 > n2")).refused

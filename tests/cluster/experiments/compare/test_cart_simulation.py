@@ -29,6 +29,7 @@ def stored_values(cluster: ComparedCluster) -> set[str]:
     return {each.value.decode() for record in records for each in record.versions.siblings}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize(
     ("design", "fate", "values", "discarders"),

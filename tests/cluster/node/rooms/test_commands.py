@@ -49,6 +49,7 @@ def test_a_rolling_restart_waits_for_moving_rooms(cluster):
     assert reason_to_delay_restart(*cluster.view()) == "1 room is still moving."
 
 
+@pytest.mark.slow
 def test_the_advice_of_status_resolves_a_diverged_room(cluster, monkeypatch, capsys):
     first, second, third = owners(cluster)
     with monkeypatch.context() as patch:

@@ -47,6 +47,7 @@ def error_of(request, *arguments, **options) -> str:
     return raised.value.code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "keep", "restarts"),
     [
@@ -83,6 +84,7 @@ def test_a_diverged_room_stops_and_continues_with_the_chosen_state(
     assert error_of(client.room_states) == "not diverged"
 
 
+@pytest.mark.slow
 def test_a_corrected_merge_combines_the_states_when_the_room_is_opened(monkeypatch) -> None:
     simulation, orders = diverge(monkeypatch, "concatenated")
     monkeypatch.undo()
@@ -91,12 +93,14 @@ def test_a_corrected_merge_combines_the_states_when_the_room_is_opened(monkeypat
     assert set(simulation.client().call_room("shop", {}).value) == {"first", *orders}
 
 
+@pytest.mark.slow
 def test_an_identifier_of_other_states_chooses_nothing(monkeypatch) -> None:
     simulation, orders = diverge(monkeypatch, "orders")
     assert error_of(simulation.client().resolve_room, "1-00000000") == "no such state"
     assert states_by_last_item(simulation).keys() == orders
 
 
+@pytest.mark.slow
 def test_a_diverged_room_can_be_closed_and_opened_again(monkeypatch) -> None:
     simulation, _ = diverge(monkeypatch, "orders")
     simulation.client().close_room("shop")
@@ -105,6 +109,7 @@ def test_a_diverged_room_can_be_closed_and_opened_again(monkeypatch) -> None:
     assert simulation.client().call_room("shop", {}).value == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["stop", "kill"])
 def test_states_that_fit_no_record_keep_the_room_stopped_without_its_home(monkeypatch, fault):
     def add_large(_room, state, message, _context):

@@ -20,6 +20,7 @@ from tests.cluster.node.rooms.orders import (
 pytestmark = pytest.mark.usefixtures("restore_behaviours")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["orders", "concatenated"])
 def test_a_paused_instance_is_not_merged_into_its_successor(kind: str) -> None:
     simulation, (home, other, _) = start(kind)
@@ -30,6 +31,7 @@ def test_a_paused_instance_is_not_merged_into_its_successor(kind: str) -> None:
     assert items_after_healing(simulation) == ["first", other]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keep", ["checkpoint", "heir", "memory"])
 @pytest.mark.parametrize("kind", ["orders", "concatenated"])
 def test_an_idle_side_is_not_merged(kind: str, keep: Durability) -> None:
@@ -40,6 +42,7 @@ def test_an_idle_side_is_not_merged(kind: str, keep: Durability) -> None:
     assert items_after_healing(simulation) == ["first", home]
 
 
+@pytest.mark.slow
 def test_a_room_with_merge_serves_both_sides() -> None:
     simulation, (home, second, third) = start("concatenated")
     simulation.split(home, second)
@@ -48,6 +51,7 @@ def test_a_room_with_merge_serves_both_sides() -> None:
     assert sorted(items_after_healing(simulation)) == sorted(["first", home, "first", third])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", [6, 20])  # The second split outlasts the evictions.
 @pytest.mark.parametrize("companion", [1, None])
 def test_only_the_side_with_most_replicas_serves(seconds: int, companion: int | None) -> None:
@@ -66,6 +70,7 @@ def test_only_the_side_with_most_replicas_serves(seconds: int, companion: int | 
     assert items_after_healing(simulation) == ["first", *acknowledged]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("index", range(3))
 def test_one_dead_replica_leaves_the_room_available(index: int) -> None:
     simulation, owners = start()
@@ -75,6 +80,7 @@ def test_one_dead_replica_leaves_the_room_available(index: int) -> None:
         assert add(simulation, owners[index - 1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dead", list(combinations(range(3), 2))[:2])
 def test_two_dead_replicas_block_the_room_until_one_returns(dead: tuple[int, int]) -> None:
     simulation, owners = start()
@@ -89,6 +95,7 @@ def test_two_dead_replicas_block_the_room_until_one_returns(dead: tuple[int, int
     assert add(simulation, survivor)
 
 
+@pytest.mark.slow
 def test_a_join_during_a_split_creates_no_second_majority() -> None:
     simulation, owners = start()
     side = {owners[0], *(node for node in NODES if node not in owners)}
@@ -102,6 +109,7 @@ def test_a_join_during_a_split_creates_no_second_majority() -> None:
     assert items_after_healing(simulation) == ["first", *acknowledged]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill", "pause"])
 @pytest.mark.parametrize("index", range(3))
 def test_one_fault_among_three_nodes_needs_no_operator(fault: str, index: int) -> None:
@@ -119,6 +127,7 @@ def test_one_fault_among_three_nodes_needs_no_operator(fault: str, index: int) -
     assert simulation.status().healthy
 
 
+@pytest.mark.slow
 def test_a_room_is_independent_of_its_former_replicas_after_a_join() -> None:
     simulation, _ = start(nodes=3)
     joined = [simulation.add() for _ in range(6)]
@@ -132,6 +141,7 @@ def test_a_room_is_independent_of_its_former_replicas_after_a_join() -> None:
     assert add(simulation, joined[0])
 
 
+@pytest.mark.slow
 def test_a_drained_member_that_is_evicted_is_no_voter() -> None:
     simulation, owners = start(keep="memory")
     for name in owners[:2]:

@@ -110,6 +110,7 @@ def test_handoff_ends_a_quarantine() -> None:
     assert show.scores(home, ROOM) == {"ada": 10}
 
 
+@pytest.mark.slow
 def test_stale_quarantine_does_not_discard_the_state() -> None:
     # Found by `python -m tests.system.search rooms --first 41035`.
     show, home = with_heir_room()

@@ -28,6 +28,7 @@ def names_at(show: Show, home: str, count: int) -> list[str]:
     return [name for name in (f"r{n}" for n in range(9 * count)) if show.home(name) == home][:count]
 
 
+@pytest.mark.slow
 def test_one_close_ends_a_room_whose_open_was_resent_in_a_one_way_cut():
     show = cluster(4)
     world, names = show.world, names_at(show, "n3", 8)
@@ -70,6 +71,7 @@ def test_a_record_that_arrives_while_a_call_fails_starts_its_room():
     assert name in node.rooms.claims.open
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [StopCommand(), LeaveCommand()])
 def test_a_slow_departure_hands_over_every_room(command):
     show = cluster(3, ONE_AT_A_TIME)
@@ -86,6 +88,7 @@ def test_a_slow_departure_hands_over_every_room(command):
     assert [show.scores("n2", name) for name in names] == [{"ada": 10}] * len(names)
 
 
+@pytest.mark.slow
 def test_an_open_visits_no_other_room(monkeypatch):
     show = cluster(3)
     for number in range(50):

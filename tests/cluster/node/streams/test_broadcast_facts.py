@@ -101,6 +101,7 @@ def test_delivery_facts_are_rate_limited_per_node() -> None:
     assert 7 <= len(world.told(TopicDelivered, by="n2")) <= 14
 
 
+@pytest.mark.slow
 def test_room_messages_leave_trace_budget_for_client_messages() -> None:
     world = cluster(2)
     topics = world.node("n1").topics

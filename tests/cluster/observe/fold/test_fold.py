@@ -87,6 +87,7 @@ def test_any_fact_can_be_the_first_one(payload: Payload) -> None:
     fold(view, [fact(seq, p) for seq, p in enumerate(EVERY, 2)])
 
 
+@pytest.mark.slow
 def test_fold_does_not_mutate_its_input_view() -> None:
     before = view_at(DEAD)
     kept = (dict(before.nodes), dict(before.messages), before.events, dict(before.heads))
@@ -265,6 +266,7 @@ def test_observed_process_exit_does_not_change_beliefs() -> None:
     )
 
 
+@pytest.mark.slow
 def test_neither_the_lab_nor_the_observer_is_a_node() -> None:
     assert LAB not in view_at(END).nodes
     assert OBSERVER not in view_at(END).nodes

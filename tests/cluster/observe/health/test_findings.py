@@ -341,6 +341,7 @@ def test_every_output_derives_from_the_findings(name: str) -> None:
     assert len(line.short) <= SHORT_MAX
 
 
+@pytest.mark.slow
 def test_news_about_rooms_does_not_displace_the_effect_on_clients() -> None:
     line = verdict(*SCENARIOS["rooms-recovered"]())
     assert shown(line)[:2] == ["node-dead/killed", "client-effect/served"]

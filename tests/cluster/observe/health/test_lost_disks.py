@@ -72,6 +72,7 @@ def test_simulator_does_not_advise_a_command() -> None:
     assert not any("`" in text for text in texts)
 
 
+@pytest.mark.slow
 def test_wiped_nodes_are_reported_as_waiting_for_the_absent_nodes() -> None:
     wipes = ("wipe n1", "wipe n2", "wipe n3", "kill n4", "kill n5", 3)
     *_, scene = ScenarioRun(Scenario((*wipes, "start n1", "start n2", "start n3", 5))).scenes()

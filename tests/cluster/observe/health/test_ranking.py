@@ -98,6 +98,7 @@ def test_recovery_grows_for_a_long_step() -> None:
     assert f"Action needed: {step}." in " ".join(line.strip("│ ") for line in lines)
 
 
+@pytest.mark.slow
 def test_countdown_does_not_displace_the_step() -> None:
     scene = replace(scene_at(DEAD_AT), can_inject_faults=False)
     assert any(event.left >= 0 for event in upcoming_events(scene))

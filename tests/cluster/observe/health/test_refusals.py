@@ -104,6 +104,7 @@ def test_failing_reads_are_reported_with_failing_writes() -> None:
     assert not alarms(began, END), "their first copies are on their way"
 
 
+@pytest.mark.slow
 def test_replicas_for_a_full_disk_wait_until_it_is_writable() -> None:
     due = upcoming_events(Scene(*SCENARIOS["hints-for-a-full-disk"]()))
     assert [(each.when, figures(each.what)) for each in due] == [
@@ -171,6 +172,7 @@ def test_write_outage_is_measured_although_reads_succeed() -> None:
     assert log.writing.longest_outage(now).duration_us > 8 * SECOND
 
 
+@pytest.mark.slow
 def test_failures_reported_by_nodes_raise_an_alarm() -> None:
     view, now = SCENARIOS["most-operations-fail"]()
     (alarm,) = alarms(view, now)

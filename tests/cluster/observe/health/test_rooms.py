@@ -114,6 +114,7 @@ def test_burst_is_one_line_without_a_count(kind: BurstKind) -> None:
     assert "\n" not in described.text
 
 
+@pytest.mark.slow
 def test_each_room_runs_once_after_a_heal() -> None:
     assert figures(shown_text(verdict(view_at(HEALED, twins), HEALED), "rooms-well")) == ["40"]
     assert check_rooms(view_at(HEALED, twins), HEALED).healthy
@@ -156,6 +157,7 @@ def test_rooms_of_a_paused_node_wait_from_the_pause() -> None:
         assert not waits or waits in shown_text(described, "rooms-waiting")
 
 
+@pytest.mark.slow
 def test_room_recovery_time_counts_from_the_pause() -> None:
     view = view_at(KILLED + 5 * SECOND, stopped)
     (recovery,) = view.rooms.recoveries

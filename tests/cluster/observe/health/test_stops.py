@@ -44,6 +44,7 @@ def test_a_stopped_node_is_stopped_in_text_and_still_dead_in_json(capsys):
         assert "dead" not in output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("how", "is_counted"), [("in-turn", False), ("kill", True)])
 def test_only_crashes_count_as_repeated_restarts(how, is_counted):
     cluster = Shutdown(profile="local")
@@ -90,6 +91,7 @@ def test_an_empty_master_of_single_is_a_loss():
     assert "replicas-lost" in [reason["subcode"] for reason in report["reasons"]]
 
 
+@pytest.mark.slow
 def test_status_reports_failing_reads_while_unseen_members_might_have_a_key():
     cluster = Shutdown(size=5, profile="local")
     cluster.shut_down("in-turn", "n4", "n5")
@@ -103,6 +105,7 @@ def test_status_reports_failing_reads_while_unseen_members_might_have_a_key():
     assert {each.status for each in cluster.try_reads([b"missing"])} == {503}
 
 
+@pytest.mark.slow
 def test_status_names_the_members_that_block_a_leave():
     cluster = Shutdown(size=5, profile="local")
     cluster.shut_down("in-turn", "n3", "n4")
@@ -136,6 +139,7 @@ class Dashboard:
         self.faults.perform(parse_fault(command))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("profile", "fault", "is_removed"),
     [("demo", "kill", True), ("demo", "stop", False), ("local", "kill", False)],
@@ -152,6 +156,7 @@ def test_only_a_removal_that_will_come_is_announced(profile, fault, is_removed):
     assert dashboard.view.incidents[0].removed is is_removed
 
 
+@pytest.mark.slow
 def test_no_verdict_or_event_calls_a_deliberate_restart_a_failure():
     dashboard = Dashboard()
     texts = set()
@@ -168,6 +173,7 @@ def test_no_verdict_or_event_calls_a_deliberate_restart_a_failure():
     assert not dashboard.view.casebook.lives.faults
 
 
+@pytest.mark.slow
 def test_overview_does_not_call_a_starting_node_dead():
     cluster = SimulatedCluster().run("stop n1", 3, "start n1")
     assert "n1 dead" not in "".join(paint_screen("overview", cluster.scene, 120, 36).lines())

@@ -132,6 +132,7 @@ def test_speed_change_while_frozen_shows_a_notice() -> None:
     assert apply_playback_command(pressed(slower, "freeze"), "slower", tape(), NOW)[1] == ""
 
 
+@pytest.mark.slow
 def test_playing_past_the_end_returns_to_live() -> None:
     player = Player(TimelinePosition(tape().count, NOW - 1_000), playing=True, speed_index=5)
     assert advance(player, tape(), 33_000, NOW) == Player()

@@ -52,6 +52,7 @@ def payloads(story: CausalTrace, kind: type) -> list[object]:
 # --- causes -------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_every_step_of_a_put_descends_from_its_start() -> None:
     seen, now = view()
     put = operations(TraceIndex(seen.trace), now)[0]

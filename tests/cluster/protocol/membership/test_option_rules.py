@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.config import RECEIPTS_MAX, SECOND
 from cluster.protocol.effects import PutMeta
 from cluster.protocol.inputs import RequestAbandoned
@@ -76,6 +78,7 @@ def test_node_also_waits_for_a_member_that_it_considers_dead():
     assert node.reply().outcome == "ok"
 
 
+@pytest.mark.slow
 def test_postponed_repeat_keeps_the_time_of_its_first_attempt():
     node = ScriptedNode(data={"write_quorum": 1})
     for number in range(RECEIPTS_MAX + 2):

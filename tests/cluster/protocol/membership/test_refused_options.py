@@ -91,6 +91,7 @@ def test_node_with_keys_exits_without_a_commit(old: str, new: str) -> None:
     assert_has_every_key(world)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("old", "new"), PRESERVING)
 def test_other_changes_preserve_every_key(old: str, new: str) -> None:
     world = cluster_with_keys(old)
@@ -120,6 +121,7 @@ def test_confirmed_change_counts_even_if_no_key_has_changed() -> None:
     assert exited(world) == set(FIVE)
 
 
+@pytest.mark.slow
 def test_node_that_has_missed_a_change_adopts_it_when_it_serves() -> None:
     world = cluster_with_keys("failover")
     kill_all(world)
@@ -132,6 +134,7 @@ def test_node_that_has_missed_a_change_adopts_it_when_it_serves() -> None:
     assert exited(world) == {"n5"}
 
 
+@pytest.mark.slow
 def test_master_that_has_yielded_to_mistaken_peers_keeps_its_options() -> None:
     world = cluster_with_keys("single-n1")
     restart(world, "single-n2", *FIVE)

@@ -204,6 +204,7 @@ def test_widely_spaced_returns_are_not_a_flap() -> None:
         one.now += 1
 
 
+@pytest.mark.slow
 def test_return_after_a_graceful_leave_is_not_a_flap() -> None:
     one = Lone("n2", "n3")
     for life in range(3):

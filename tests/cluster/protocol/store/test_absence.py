@@ -91,6 +91,7 @@ def test_delete_of_a_key_that_never_existed_is_no_evidence():
     assert read_without_d_and_e(node).error == "not known"
 
 
+@pytest.mark.slow
 def test_gossip_is_evidence_of_contact():
     node = ScriptedNode()
     assert node.members.last_heard == {}
@@ -181,6 +182,7 @@ def unknown_keys(client: masterless.Client) -> list[str]:
     return unknown
 
 
+@pytest.mark.slow
 def test_reassigned_partitions_of_a_dead_worker_accept_writes_but_report_no_absence():
     simulation = masterless.Simulation(4, seed=1, architecture="primary")
     client = simulation.client("n1")
@@ -212,6 +214,7 @@ def test_reassigned_partitions_of_a_dead_worker_accept_writes_but_report_no_abse
     assert not any(client.get(f"missing-{key}") for key in KEYS)
 
 
+@pytest.mark.slow
 def test_missing_key_names_two_dead_nodes_of_a_large_cluster_soon_after_a_restart():
     simulation = masterless.Simulation(24, seed=1)
     simulation.kill("n1")
@@ -228,6 +231,7 @@ def test_missing_key_names_two_dead_nodes_of_a_large_cluster_soon_after_a_restar
     assert {result.out_of_reach for result in results} == {("n8", "n9")}
 
 
+@pytest.mark.slow
 def test_kv_get_names_the_unreachable_nodes_of_a_404(capsys):
     world = World(1, DEMO)
     names = [f"n{number}" for number in range(1, 8)]

@@ -164,6 +164,7 @@ def test_sequential_shutdown_leaves_each_key_on_a_write_quorum_of_disks(
         assert read(world, "n1", b"key%d" % i) == {b"v%d" % i}
 
 
+@pytest.mark.slow
 def test_slow_leave_has_no_time_limit_and_reports_what_it_waits_for() -> None:
     world = loaded(slow(2_000), nodes=4)
     request = world.ask("n3", LeaveCommand())

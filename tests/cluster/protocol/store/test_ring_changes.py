@@ -112,6 +112,7 @@ def ring_of(*names: str) -> Ring:
     return build_ring(tuple(map(NodeId, names)), 16, 3, SLOW.ring.load_slack)
 
 
+@pytest.mark.slow
 def test_former_owner_is_a_complete_source_only_for_its_direct_successors() -> None:
     """The former owner missed the writes that were made between two ring changes, and later owners
     need those writes.

@@ -180,6 +180,7 @@ def test_write_for_a_stopped_worker_is_refused_and_blocks_no_other_request():
         assert len(kinds) < 24
 
 
+@pytest.mark.slow
 def test_undone_drain_leaves_keys_readable_while_other_owners_are_stopped():
     cluster = Shutdown(size=5, profile="local")
     cluster.shut_down("in-turn", "n4", "n5")
@@ -192,6 +193,7 @@ def test_undone_drain_leaves_keys_readable_while_other_owners_are_stopped():
     assert cluster.snapshot_of("n3").receiving
 
 
+@pytest.mark.slow
 def test_worker_that_is_cut_off_as_it_joins_reports_no_key_as_missing():
     founders = ("n1", "n2", "n3")
     config = replace(LOCAL, architecture=ArchitectureConfig("primary", founders))

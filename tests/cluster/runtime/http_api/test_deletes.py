@@ -117,6 +117,7 @@ def test_context_fits_in_a_header_and_still_replaces_every_value():
     assert not client.get("k")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_plain", [True, False])
 def test_key_can_be_deleted_after_a_merge_has_exceeded_every_limit(is_plain):
     cluster = start(nodes=5, siblings_max=2)

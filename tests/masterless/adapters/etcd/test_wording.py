@@ -33,6 +33,7 @@ async def test_messages_match_the_golden_file(section: str) -> None:
     assert not await GOLDEN.lines_that_repeat_nodes(section)
 
 
+@pytest.mark.slow
 async def test_home_screen() -> None:
     seen = await scenarios.no_inbound_links.last()
     assert "cannot connect to e2" in "".join(seen.home(120))

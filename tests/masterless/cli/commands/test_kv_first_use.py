@@ -139,6 +139,7 @@ def test_terminal_gets_bidirectional_overrides_escaped(
     assert run("kv", "get", "k", value, "--at", AT).err.isascii()
 
 
+@pytest.mark.slow
 def test_replace_warns_if_it_cannot_read_the_key(cluster: Simulation, run: Run) -> None:
     words = ("kv", "put", "cart", "x", "-w", "1", "--json", "--at", AT)
     assert run(*words).err == ""

@@ -47,6 +47,7 @@ def exit_statuses(monkeypatch, capsys, view, now) -> list[int]:
     return statuses
 
 
+@pytest.mark.slow
 def test_discarded_writes_fail_every_form_until_they_are_accepted(monkeypatch, capsys) -> None:
     cluster = LateObserver(Schedule([("split", "n3"), 6], nodes=3, architecture="failover"))
     cluster.simulation.client("n3").put("order", b"rice")

@@ -40,6 +40,7 @@ def lossy() -> WatchedCluster:
     return WatchedCluster(Scenario("loss", 30)).run_fault(20)
 
 
+@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("scenario", "subcode"),

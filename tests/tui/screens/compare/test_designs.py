@@ -81,6 +81,7 @@ def test_sides_follow_the_elected_master() -> None:
     assert plan_fault_schedule("kill-one", 1).sides == ()
 
 
+@pytest.mark.slow
 async def test_carts_are_simulated_again_only_after_a_failure(monkeypatch) -> None:
     attempts: list[int] = []
 

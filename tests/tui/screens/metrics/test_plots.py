@@ -78,6 +78,7 @@ def test_plots_screen_matches_golden_file(moment: str, width: int, height: int) 
     assert_golden_body(f"plots-{moment}-{width}x{height}", frame)
 
 
+@pytest.mark.slow
 def test_enlarged_plot_matches_golden_file() -> None:
     scene = replace(scene_at(RECOVERED), plot="latency")
     assert_golden_body("plots-latency-120x36", paint(scene, 120, 36))

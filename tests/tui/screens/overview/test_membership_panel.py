@@ -103,6 +103,7 @@ def test_large_cluster_lists_problem_nodes_first(forty_nodes, size):
     assert "n40 ◐" in draw(forty_nodes, size).lines()[1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [NARROW, WIDE])
 def test_large_cluster_always_shows_the_selected_node(forty_nodes, size):
     assert "▸n39" in row_of(draw(replace(forty_nodes, selected="n39"), size), "n39")

@@ -83,6 +83,7 @@ def test_lanes_match_golden_file(moment: str, width: int, height: int) -> None:
     assert_golden_body(f"rooms-{moment}-{width}x{height}", paint(scene(moment), width, height))
 
 
+@pytest.mark.slow
 def test_marks_are_distinct_in_monochrome_ascii() -> None:
     frame = paint(scene("emptying", colour=False, glyphs="ascii"), 80, 24)
     assert_golden_body("rooms-emptying-ascii-80x24", frame)
@@ -133,6 +134,7 @@ def test_every_room_has_one_mark_in_its_nodes_lane_and_names_where_they_fit() ->
         assert lane(small, name).split()[-1] == str(held[name])
 
 
+@pytest.mark.slow
 def test_aggregated_mark_shows_the_worst_state_and_the_room_count() -> None:
     shown = text(paint(scene("thousand"), 80, 24))
     assert "each mark is the worst of 3 rooms" in shown
@@ -181,6 +183,7 @@ def test_moved_room_is_briefly_marked_at_its_source_and_target() -> None:
     assert "↓ room-6" in lane(frame, "n4")
 
 
+@pytest.mark.slow
 def test_line_connects_the_source_and_target_lanes_of_a_move() -> None:
     calm, moving = paint(scene("calm"), 120, 36), paint(scene("drained"), 120, 36)
     assert "◂" not in text(calm)
@@ -189,6 +192,7 @@ def test_line_connects_the_source_and_target_lanes_of_a_move() -> None:
     assert text(still).count("◂") == text(moving).count("◂")
 
 
+@pytest.mark.slow
 def test_rooms_that_run_twice_are_marked_in_both_lanes() -> None:
     view = view_at(TWINS, twins)
     frame = paint(scene("twins", room=""), 120, 36)

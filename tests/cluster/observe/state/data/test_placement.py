@@ -24,6 +24,7 @@ def health_counts(scene: Scene) -> list[int]:
     return [partitions.count(level) for level in Health]
 
 
+@pytest.mark.slow
 def test_health_agrees_with_the_counts_of_the_verdict() -> None:
     filling, split = (
         scene_at(KILLED + 9_600_000, removed_story),
