@@ -12,6 +12,7 @@ from cluster.node.rooms.behaviour import Behaviour, CallbackResult
 from cluster.node.rooms.call_receipts import CallDeduplicator
 from cluster.node.rooms.json_room import JsonBehaviour, is_exclusive
 from cluster.protocol.messages import RoomRequest
+from cluster.protocol.records.receipts import Receipts
 from cluster.protocol.records.room_history import NO_HISTORY, Change, Changes, History
 from cluster.protocol.records.room_records import Acceptance, Checkpoint, Fence
 from cluster.values.members import NOBODY, NodeId
@@ -69,6 +70,14 @@ class PendingCallbacks(Struct):
     """Whether the room has a job that is queued or running."""
     message: QueuedMessage | None = None
     """The message for which the running job was built."""
+
+
+class WrittenState(Struct, frozen=True):
+    """A state that a checkpoint has sent to the store, with its history and its receipts."""
+
+    state: Any
+    history: History
+    receipts: Receipts
 
 
 class RoomProcess(Struct):
@@ -149,6 +158,8 @@ class RoomProcess(Struct):
     """The changes that `state` includes."""
     saved_history: History = NO_HISTORY
     """The changes that `saved_state` includes."""
+    unconfirmed: WrittenState | None = None
+    """The latest checkpoint after `saved_state` whose outcome is unknown, if there is one."""
     change_count: int = 1
     """The number of this process's last change. A rollback doesn't reuse numbers."""
     voters: VoterSets = ()
@@ -185,6 +196,18 @@ class RoomProcess(Struct):
             self.change_count += 1
             self.state = state
             self.history = self.history.after(Change(self.token.opening, self.change_count))
+
+    def roll_back(self) -> None:
+        """Discard the changes that no finished checkpoint can have stored.
+
+        A record keeps the receipts of a checkpoint even after the next one has replaced it. If the room
+        discarded such a change, its next instance would acknowledge a repeat without applying it.
+        """
+        saved = self.calls.saved
+        kept = self.unconfirmed or WrittenState(self.saved_state, self.saved_history, saved)
+        self.state, self.history = kept.state, kept.history
+        self.calls = CallDeduplicator(kept.receipts)
+        self.calls.saved, self.calls.must_save = saved, kept.receipts != saved
 
     @property
     def has_unsaved_changes(self) -> bool:

@@ -32,6 +32,7 @@ from cluster.node.rooms.process import (
     QueuedMessage,
     RoomProcess,
     WaitingReply,
+    WrittenState,
     pop_expired,
 )
 from cluster.node.rooms.registry import RoomPlacement, RoomRegistry
@@ -48,7 +49,6 @@ from cluster.protocol.messages import (
 )
 from cluster.protocol.outbox import Outbox
 from cluster.protocol.records.receipts import Receipts
-from cluster.protocol.records.room_history import History
 from cluster.protocol.records.room_records import Checkpoint, encode_checkpoint
 from cluster.protocol.store.coordinator import Coordinator
 from cluster.protocol.store.operations import ClientResponse, DataRequest, ReplyTo
@@ -77,12 +77,10 @@ class _PendingCheckpoint(Struct, frozen=True):
     """The content of a checkpoint that is in progress."""
 
     token: Token
-    state: object
+    content: WrittenState
     size: int
     stored: bool
     """Whether the token had already been written to the room's record."""
-    receipts: Receipts
-    history: History
     quorum: StrictQuorum | None
 
 
@@ -447,7 +445,6 @@ class RoomRunner:
         process.in_flight, process.waiting = process.waiting, []
         process.events_in_flight, process.events = process.events, []
         process.writing = True
-        state, stored = process.state, process.stored
         checkpoint, quorum = process.make_checkpoint(blob), self._quorum_of(process)
         if checkpoint.acceptance is not None and quorum is not None:
             acceptance = replace(checkpoint.acceptance, voters=quorum.voter_sets)
@@ -456,15 +453,14 @@ class RoomRunner:
         receipts, process.calls.must_save = process.calls.receipts, False
         key = room_key(process.name)
         put = PutRequest(key, value, CONTENT_TYPE, process.context, receipts=receipts)
-        written = _PendingCheckpoint(
-            process.token, state, len(blob), stored, receipts, process.history, quorum
-        )
+        content = WrittenState(process.state, process.history, receipts)
+        written = _PendingCheckpoint(process.token, content, len(blob), process.stored, quorum)
         on_response = partial(self._on_checkpoint_response, process, written)
         self.submit_to_store(put, on_response, strict=quorum)
 
     def _roll_back_oversized_state(self, process: RoomProcess, size_bytes: int) -> None:
-        """Roll back an oversized state to the last persisted state, and reject the pending calls.
-        None of the discarded changes has been acknowledged.
+        """Roll back an oversized state, and reject the pending calls. None of the discarded changes has
+        been acknowledged. A call that an unconfirmed checkpoint includes gets an unknown outcome.
         """
         detail = (
             f"not applied: the room's state would be {size_bytes} bytes, and the limit is "
@@ -472,8 +468,7 @@ class RoomRunner:
         )
         waiting, process.waiting = process.waiting, []
         process.events.clear()
-        process.state, process.calls = process.saved_state, CallDeduplicator(process.calls.saved)
-        process.history = process.saved_history
+        process.roll_back()
         for waiter in waiting:
             self.respond(waiter.caller, Refusal(413, "room full", detail))
         self.restore_timers(process)
@@ -491,7 +486,7 @@ class RoomRunner:
     def _on_checkpoint_response(
         self, process: RoomProcess, pending: _PendingCheckpoint, response: ClientResponse
     ) -> None:
-        token, size = pending.token, pending.size
+        token, size, content = pending.token, pending.size, pending.content
         process.writing = False
         waiters, process.in_flight = process.in_flight, []
         events, process.events_in_flight = process.events_in_flight, []
@@ -501,13 +496,14 @@ class RoomRunner:
             return
         if not isinstance(response, WriteResponse) or response.outcome != "ok":
             process.events[:0] = events
-            process.calls.must_save |= pending.receipts != process.calls.saved
+            process.calls.must_save |= content.receipts != process.calls.saved
             process.calls.must_save |= pending.quorum is not None  # It might have had new voters.
-            self._on_checkpoint_failed(process, waiters, response)
+            self._on_checkpoint_failed(process, content, waiters, response)
         else:
             self._checkpoints += 1
-            process.saved_state, process.size = pending.state, size
-            process.saved_history, process.calls.saved = pending.history, pending.receipts
+            process.saved_state, process.size = content.state, size
+            process.saved_history, process.calls.saved = content.history, content.receipts
+            process.unconfirmed = None
             process.record_voters(pending.quorum)
             self.update_causal_context(process, response)
             process.tries = process.retry_at = 0
@@ -530,11 +526,16 @@ class RoomRunner:
             self.on_written(process)
 
     def _on_checkpoint_failed(
-        self, process: RoomProcess, waiters: list[WaitingReply], response: ClientResponse
+        self,
+        process: RoomProcess,
+        content: WrittenState,
+        waiters: list[WaitingReply],
+        response: ClientResponse,
     ) -> None:
         # These replies keep waiting, because the next checkpoint also covers them.
         if not isinstance(response, Refusal) or response.error == FENCED:
             waiters = [replace(each, caller=each.caller.after_write()) for each in waiters]
+            process.unconfirmed = content
         process.waiting[:0] = waiters
         if isinstance(response, WriteResponse):
             self.update_causal_context(process, response)

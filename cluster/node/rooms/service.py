@@ -14,7 +14,6 @@ from cluster.config import Config
 from cluster.facts.node import ExitReason, StartReason, SupervisorEscalated
 from cluster.node.rooms.acquisition import ReceivedHandoff
 from cluster.node.rooms.ballots import RoomVoters
-from cluster.node.rooms.call_receipts import CallDeduplicator
 from cluster.node.rooms.claims import RoomAcquirer, make_redirect_refusal, refusal_for_shortage
 from cluster.node.rooms.execution import WorkerBehaviour
 from cluster.node.rooms.handoff import RoomHandoffs
@@ -630,8 +629,7 @@ class RoomService:
     ) -> None:
         # During a merge, the context already covers versions that are not in `saved_state` yet.
         if process.stored:
-            process.state, process.history = process.saved_state, process.saved_history
-            process.calls = CallDeduplicator(process.calls.saved)
+            process.roll_back()
         record = process.make_checkpoint(process.serialize_state(), failed=True, reason=reason)
         receipts = process.calls.receipts
         if process.pending is None:
