@@ -122,6 +122,14 @@ class RoomHistory(History):
             return True
         return bool(self._nodes_missing_quorum) or self._missed_quorum_at >= since
 
+    def is_quorum_cut_off(self) -> bool:
+        """Return whether the network separates any node from enough members for a write quorum. A
+        read can time out on them before the node suspects them.
+        """
+        names, is_cut = self.world.hosts.keys(), self.world.network.is_cut
+        cut_off = ([b for b in names if is_cut(a, b) or is_cut(b, a)] for a in names)
+        return any(len(members) >= self.write_quorum for members in cut_off)
+
     def may_diverge(self, *, is_created_twice: bool) -> bool:
         """Return whether the manual lets a room stop with several states."""
         if is_created_twice and self._has_any_drained:

@@ -110,7 +110,7 @@ class ResponseRules:
             return
         if self._history.faults.losses or self._history.was_quorum_unreachable(since=op.invoked):
             return  # As for a key, no reachable node might have the record.
-        if self._stored.may_read_stale_tombstone(op.key):
+        if self._history.is_quorum_cut_off() or self._stored.may_read_stale_tombstone(op.key):
             return
         for opener in self._clients.operations(op.key, "open"):
             is_earlier = opener.outcome == "ok" and opener.ended < op.invoked
