@@ -98,8 +98,8 @@ class NodeResponses(Struct):
     """Pairs of nodes that lost their connection in the last hour according to `global`, even if
     they have reconnected.
     """
-    loss_times: dict[frozenset[NodeId], int] = {}
-    """The time of the latest loss for the pairs in `lost`, in microseconds since the Unix epoch."""
+    loss_times: dict[tuple[NodeId, NodeId], int] = {}
+    """The time of the latest loss for each (reporter, peer), in microseconds since the Unix epoch."""
     connection_ids: dict[NodeId, int] = {}
     """The ID of the connection to each visible peer. A reconnection changes the ID."""
     libraries: LibraryState = LibraryState()

@@ -217,8 +217,8 @@ class BeamNodeState(NamedTuple):
     """The value of `prevent_overlapping_partitions`, or None if the node has no such setting."""
     connection_ids: Mapping[NodeId, int] = {}
     """The ID of the connection to each visible peer. A reconnection changes the ID."""
-    loss_times: Mapping[frozenset[NodeId], int] = {}
-    """The time at which each pair of nodes last lost its connection, as far as `global` knows."""
+    loss_times: Mapping[tuple[NodeId, NodeId], int] = {}
+    """The time of the latest lost connection for each (reporter, peer), as far as `global` knows."""
 
 
 class UnreachableNodes(NamedTuple):

@@ -37,7 +37,7 @@ from cluster.values.snapshot import ProcessRow
 from masterless.adapters.erlang.commands import shell_language_of
 from masterless.adapters.erlang.health import links as health_links
 from masterless.adapters.erlang.health import mnesia as erlang_mnesia
-from masterless.adapters.erlang.health.reconnections import ReconnectionTracker
+from masterless.adapters.erlang.health.reconnections import CONNECTIONS_UNSTABLE, ReconnectionTracker
 from masterless.adapters.erlang.health.settings import TICKS_TOO_RARE, find_different_settings
 from masterless.adapters.erlang.rabbitmq.cluster import BrokerCluster
 from masterless.adapters.erlang.rabbitmq.evidence import build_health_evidence
@@ -163,10 +163,7 @@ class ErlangHealthChecker:
                 *map(CandidateFinding, settings),
                 # The holder of a lock waits for every connected node, so it can be a mere victim.
                 *find_stuck_locks({} if stuck or may_be_lagging else without_victims),
-                *(
-                    CandidateFinding(finding, 0 if finding.code in IMMEDIATE_CODES else LASTS_US)
-                    for finding in candidates
-                ),
+                *(CandidateFinding(finding, _confirmation_us(finding)) for finding in candidates),
             ),
             now,
         )
@@ -175,6 +172,13 @@ class ErlangHealthChecker:
         return tuple(
             replace(t, since=0) if t.since <= startup_end else t for t in findings
         ), unsettled
+
+
+def _confirmation_us(finding: Finding) -> int:
+    """Return how long a problem must persist. Repeated drops are confirmed by their count."""
+    if finding.code in IMMEDIATE_CODES or finding.subcode == CONNECTIONS_UNSTABLE:
+        return 0
+    return LASTS_US
 
 
 def _has_lagging_broker(evidence: Evidence | None) -> bool:

@@ -18,19 +18,21 @@ from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.view.format import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
-from masterless.adapters.erlang.replies import NodeStates
+from masterless.adapters.erlang.replies import BeamNodeState, NodeStates
 
 DROPS_MIN: Final = 3
 """Number of drops within `RECENT_US` from which a connection counts as unstable."""
 RECENT_US: Final = 300_000_000
 BRIEF_US: Final = 10_000_000
 """Longest outage that counts as a drop. libcluster reconnects every 5 seconds by default."""
-SAME_DROP_US: Final = 3_000_000
+SAME_DROP_US: Final = 1_500_000
 """Time in which further reconnections belong to the same drop, because `global` can disconnect the
-nodes again while they reconnect.
+nodes again while they reconnect. The IDs are read once per second, so this time spans two reads.
 """
 CALM_MIN_US: Final = 30_000_000
 """Shortest time without a drop that ends the alarm. Rarer drops need twice their longest interval."""
+
+CONNECTIONS_UNSTABLE: Final = "connections-unstable"
 
 _Pair = frozenset[NodeId]
 
@@ -108,20 +110,25 @@ def _keeps_dropping(drops: Sequence[TimeUs], now: TimeUs) -> bool:
 
 
 def _recent_losses(states: NodeStates, after: TimeUs, before: TimeUs) -> Iterator[_Pair]:
-    """Yield the connected pairs that lost their connection in a period, but not through a restart.
-
-    A peer can notice a crash only after the node has started again, so both nodes must be older than
-    the time that this detection takes.
-    """
+    """Yield the connected pairs that lost their connection in a period, but not through a restart."""
     for state in states.values():
-        for pair, lost_at in state.loss_times.items():
-            if not pair <= states.keys() or not after < lost_at < before:
+        for (reporter, peer), lost_at in state.loss_times.items():
+            if reporter not in states or peer not in states or not after < lost_at < before:
                 continue
-            first, second = sorted(pair)
-            started_at = max(states[name].started_at for name in pair)
-            detection_us = max(states[name].detection_s for name in pair) * 1_000_000
-            if second in states[first].connected and started_at + detection_us < lost_at:
-                yield pair
+            is_connected = peer in states[reporter].connected
+            if is_connected and lost_at > _earliest_drop(states[reporter], states[peer]):
+                yield frozenset((reporter, peer))
+
+
+def _earliest_drop(reporter: BeamNodeState, peer: BeamNodeState) -> TimeUs:
+    """Return the time after which a reported loss concerns the current runs of both nodes.
+
+    A node can notice a crash after the peer has started again. That is impossible if the node
+    started after the peer, because it was then never connected to an earlier run of the peer.
+    """
+    if reporter.started_at > peer.started_at:
+        return reporter.started_at
+    return peer.started_at + reporter.detection_s * 1_000_000
 
 
 def _describe_connections(pairs: Collection[_Pair]) -> tuple[str, tuple[NodeId, ...]]:
@@ -144,7 +151,7 @@ def _unstable_finding(pairs: Collection[_Pair]) -> Finding:
         next_step="find the reason in the nodes' logs, and check for packet loss and long pauses",
         short="Connections keep dropping",
         short_step="check the logs",
-        subcode="connections-unstable",
+        subcode=CONNECTIONS_UNSTABLE,
     )
 
 
@@ -163,7 +170,7 @@ DIAGNOSES: Final = (
     ),
     Diagnosis(
         "links-missing",
-        ("connections-unstable",),
+        (CONNECTIONS_UNSTABLE,),
         "affected",
         "A connection between running nodes has dropped briefly three times in 5 minutes.",
     ),

@@ -14,7 +14,7 @@ from cluster.values.members import NodeId
 from masterless.adapters.erlang.dist.terms import Atom
 from masterless.adapters.erlang.elixir.remote import get_map_value
 from masterless.adapters.erlang.readers.stopped_applications import proplist_items
-from masterless.adapters.erlang.replies import NODES_LISTED_MAX, node_names
+from masterless.adapters.erlang.replies import NODES_LISTED_MAX, as_atoms
 from masterless.adapters.erlang.rpc.calls import CallResult
 
 LOSS_KEPT_MS: Final = 3_600_000
@@ -31,16 +31,16 @@ def parse_connection_ids(response: CallResult) -> dict[NodeId, int]:
     return ids
 
 
-def parse_loss_times(response: object, now: TimeUs) -> dict[frozenset[NodeId], TimeUs]:
-    """Return the time of the latest loss for each pair of nodes, from the result of `LOSS_TIMERS`."""
-    times: dict[frozenset[NodeId], TimeUs] = {}
+def parse_loss_times(response: object, now: TimeUs) -> dict[tuple[NodeId, NodeId], TimeUs]:
+    """Return the time of the latest loss for each (reporter, peer), from the result of `LOSS_TIMERS`."""
+    times: dict[tuple[NodeId, NodeId], TimeUs] = {}
     match response:
         case ("value", (list(pairs), list(remaining_ms)), _):
             for pair, left_ms in zip(pairs, remaining_ms, strict=False):
-                nodes = node_names(pair)
+                nodes = [NodeId(str(name)) for name in as_atoms(pair)]
                 if len(nodes) == 2 and isinstance(left_ms, int) and 0 <= left_ms <= LOSS_KEPT_MS:
-                    lost_at = now - (LOSS_KEPT_MS - left_ms) * 1_000
-                    times[nodes] = max(lost_at, times.get(nodes, lost_at))
+                    reporter, peer = nodes
+                    times[reporter, peer] = now - (LOSS_KEPT_MS - left_ms) * 1_000
         case _:
             pass
     return times

@@ -23,9 +23,9 @@ def cluster(ids, **fields):
 
 
 def watch(state_at, seconds):
-    """Poll every two seconds, and return the subcodes and nodes of the findings at each time."""
+    """Poll every second, and return the subcodes and nodes of the findings at each time."""
     checker, history = ErlangHealthChecker(), {}
-    for second in range(0, seconds, 2):
+    for second in range(seconds):
         now = START + second * SECOND
         findings, _ = checker.check(state_at(second), ALL_RESPOND, frozenset(), now)
         history[second] = [(each.subcode, each.nodes) for each in findings]
@@ -35,8 +35,13 @@ def watch(state_at, seconds):
 def test_alarm_lasts_from_the_third_drop_until_the_connection_is_calm():
     history = watch(lambda second: cluster({B: min(second // 8, 5), C: 0}), 80)
     alarms = [second for second, findings in history.items() if findings]
-    assert alarms == list(range(28, 70, 2))
+    assert alarms == list(range(24, 70))
     assert history[28] == [("connections-unstable", (A, B))]
+
+
+def test_drops_two_seconds_apart_are_counted_separately():
+    history = watch(lambda second: cluster({B: min(second // 2, 3)}), 7)
+    assert history[6] == [("connections-unstable", (A, B))]
 
 
 def test_node_that_all_unstable_connections_share_is_named():
@@ -46,7 +51,7 @@ def test_node_that_all_unstable_connections_share_is_named():
 
 HARMLESS = {
     "restarts": lambda second: changed(cluster({B: second // 8}), B, started_at=second // 8),
-    "one drop with several attempts": lambda second: cluster({B: min(second, 6)}),
+    "one drop with several attempts": lambda second: cluster({B: min(second, 4)}),
     "long outages": lambda second: cluster({} if second % 16 else {B: second}),
     "connections on demand": lambda second: cluster({B: second // 8}, connects_all=False),
 }
@@ -70,8 +75,16 @@ def test_tick_times_explain_the_drops():
     [(20, 1_000, True), (400, 1_000, False), (20, 10, False), (20, 50, False), (-1, 1_000, False)],
 )
 def test_first_poll_mentions_a_recent_loss_unless_a_node_restarted(age_s, uptime_s, is_mentioned):
-    states = changed(cluster({}), C, loss_times={frozenset((A, B)): START - age_s * SECOND})
+    states = changed(cluster({}), C, loss_times={(A, B): START - age_s * SECOND})
     states = changed(states, B, started_at=START - uptime_s * SECOND)
+    assert watch(lambda _: states, 1)[0] == [("reconnected", (A, B))] * is_mentioned
+
+
+@pytest.mark.parametrize(("age_s", "is_mentioned"), [(5, True), (15, False)])
+def test_new_node_that_lost_an_older_peer_proves_a_drop(age_s, is_mentioned):
+    states = changed(cluster({}), C, loss_times={(B, A): START - age_s * SECOND})
+    states = changed(states, A, started_at=START - 11 * SECOND)
+    states = changed(states, B, started_at=START - 10 * SECOND)
     assert watch(lambda _: states, 1)[0] == [("reconnected", (A, B))] * is_mentioned
 
 
@@ -81,8 +94,7 @@ def test_first_poll_mentions_a_recent_loss_unless_a_node_restarted(age_s, uptime
 async def test_drops_between_polls_are_found_on_real_nodes(tmp_path, monkeypatch):
     monkeypatch.setattr(reconnections, "SAME_DROP_US", 0)
     async with beams(tmp_path) as group:
-        options = ("-kernel", "net_ticktime", "4")
-        a, b, c = await asyncio.gather(*(group.node(f"{n}@127.0.0.1", *options) for n in "abc"))
+        a, b, c = await asyncio.gather(*(group.node(f"{n}@127.0.0.1") for n in "abc"))
         peers = f"['{b.name}', '{c.name}']"
         connect = f"[net_kernel:connect_node(N) || N <- {peers}], global:sync()"
         drop = f"disconnect_node('{b.name}'), timer:sleep(200), {connect}"
