@@ -114,6 +114,8 @@ class ErlangAdapter:
         """The (observer, subject) pairs in which the subject disconnected during polling and was
         not a member.
         """
+        self._marked_dead: dict[NodeId, frozenset[NodeId]] = {}
+        """The members that were dead in the latest view of each node's current run."""
         self._withdrawal: AddedToHashRingError | None = None
         """The reason why the adapter has disconnected from all nodes permanently, if it has."""
 
@@ -259,6 +261,20 @@ class ErlangAdapter:
             if name in views:
                 views[name].setdefault(other, PolledState(MemberState.LEFT))
 
+    def _keep_members_dead(
+        self, views: Mapping[NodeId, dict[NodeId, PolledState]], members: frozenset[NodeId]
+    ) -> None:
+        """Keep a member dead in a node's view until the two nodes connect.
+
+        The mesh has no state for a member that is running again, but that the node has never been
+        connected to. The missing entry would be reported as a removal.
+        """
+        for name, row in views.items():
+            for other in sorted(members.intersection(self._marked_dead.get(name, ()))):
+                row.setdefault(other, PolledState(MemberState.DEAD))
+            dead = (other for other in row if row[other].state is MemberState.DEAD)
+            self._marked_dead[name] = members.intersection(dead)
+
     def _refresh_epmd_names(self) -> None:
         """Periodically refresh the port mappers' node lists in a background task."""
         if self._epmd_task is not None and self._epmd_task.done():
@@ -293,11 +309,13 @@ class ErlangAdapter:
             if self._creations.setdefault(member.name, member.creation) != member.creation:
                 self._creations[member.name] = member.creation
                 self._mesh.record_restart(member.name)
+                self._marked_dead.pop(member.name, None)
         self._mesh.record_past_links(lost_links(responding))
         views = self._mesh.build_membership_views(listings, self._options.clock(), down)
         expected = self._members.expected_nodes(responding)
         self._mark_temporary_nodes_left(views, expected)
         isolated = expected_peers_by_isolated_node(listings, views, frozenset(named))
+        self._keep_members_dead(views, expected)
         rows = {name: build_polled_node(member, views[name]) for name, member in fresh.items()}
         for member in fresh.values():
             member.fresh = False
@@ -312,6 +330,7 @@ class ErlangAdapter:
         other_cookie = frozenset(n for n in silent if nodes[n].other_cookie)
         for name in unrelated - (other_cookie & known) - self._poll_tasks.keys():
             del nodes[name]
+            self._marked_dead.pop(name, None)
         silent = {n: message for n, message in silent.items() if n not in unrelated}
         failures = {name: nodes[name].failure_kind for name in silent}
         at = clock.now()

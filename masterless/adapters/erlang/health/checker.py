@@ -37,7 +37,10 @@ from cluster.values.snapshot import ProcessRow
 from masterless.adapters.erlang.commands import shell_language_of
 from masterless.adapters.erlang.health import links as health_links
 from masterless.adapters.erlang.health import mnesia as erlang_mnesia
-from masterless.adapters.erlang.health.reconnections import CONNECTIONS_UNSTABLE, ReconnectionTracker
+from masterless.adapters.erlang.health.reconnections import (
+    CONNECTIONS_UNSTABLE,
+    ReconnectionTracker,
+)
 from masterless.adapters.erlang.health.settings import TICKS_TOO_RARE, find_different_settings
 from masterless.adapters.erlang.rabbitmq.cluster import BrokerCluster
 from masterless.adapters.erlang.rabbitmq.evidence import build_health_evidence

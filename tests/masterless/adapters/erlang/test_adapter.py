@@ -15,7 +15,8 @@ import pytest
 from cluster.observe.polling.mesh import ConnectedNodes
 from cluster.observe.sources.polled import EngineError, ExternalClusterSource, open_adapter
 from cluster.values.members import MemberState, NodeId
-from masterless.adapters.erlang.client import CallOptions, ErlangNode
+from masterless.adapters.erlang.adapter import ErlangAdapter
+from masterless.adapters.erlang.client import LOAD_EVERY_S, CallOptions, ErlangNode
 from masterless.adapters.erlang.dist import connection as erlang_link
 from masterless.adapters.erlang.dist import handshake as erlang_handshake
 from masterless.adapters.erlang.dist.handshake import (
@@ -25,6 +26,7 @@ from masterless.adapters.erlang.dist.handshake import (
     NoResponseError,
 )
 from masterless.adapters.erlang.dist.terms import Atom, ErlangRef, Term, encode_term
+from masterless.adapters.erlang.dist.transport import build_transport
 from masterless.adapters.erlang.members import ClusterMembers
 from masterless.adapters.erlang.rpc import calls as asking
 from masterless.adapters.erlang.rpc.calls import (
@@ -150,6 +152,28 @@ async def test_already_stopped_node_is_dead_if_mnesia_or_the_address_lists_it() 
         (notice,) = [each for each in poll.findings if not each.alarm]
         assert notice.code == "was-connected"
         assert shell in notice.impact
+
+
+@pytest.mark.slow
+async def test_dead_member_stays_dead_for_a_node_that_never_connects_to_it() -> None:
+    """A missing entry would be reported as a removal from a ring."""
+    known, calm = [Atom(OTHER)], plain(NAME)
+
+    def answers(call: Call) -> Term:
+        return [*known] if call == ("erlang", "nodes", (Atom("known"),)) else calm(call)
+
+    async with Fake(NAME, answers).up() as first, Fake(OTHER, plain(OTHER)).up() as second:
+        ports = {NodeId(fake.name): fake._port for fake in (first, second)}
+        transport = build_transport("erlang", ports, {})
+        adapter = ErlangAdapter(list(ports), first.epmd, COOKIE, Random(1), transport)
+        try:
+            await until(adapter, lambda poll: len(poll.rows) == 2)
+            known.clear()
+            await asyncio.sleep(LOAD_EVERY_S)
+            poll = await until(adapter, lambda poll: len(poll.rows) == 2)
+        finally:
+            await adapter.close()
+    assert poll.rows[NodeId(NAME)].opinions[NodeId(OTHER)].state is MemberState.DEAD
 
 
 # --- failures ------------------------------------------------------------------------------------
