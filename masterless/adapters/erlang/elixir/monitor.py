@@ -203,6 +203,7 @@ def _application_state_of(node: MonitoredNode, now: int) -> ApplicationState:
         hidden=node.connected_nodes.hidden,
         connects_all=node.connected_nodes.connects_all,
         applications=frozenset(answers.applications),
+        versions=answers.applications,
         is_changing=reader.is_stopping or bool(answers.application_states.starting),
         is_new=now - answers.started_at < READY_US,
         registered=reader.registered,

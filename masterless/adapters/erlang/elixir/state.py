@@ -25,6 +25,8 @@ class ApplicationState(NamedTuple):
     connects_all: bool = True
     """Whether `global` shares its names with the connected nodes (`connect_all`)."""
     applications: frozenset[str] = frozenset()
+    versions: Mapping[str, str] = {}
+    """The version of each running application."""
     is_changing: bool = False
     """Whether the node is starting an application or shutting down, as it does during a deploy."""
     is_new: bool = False

@@ -27,7 +27,7 @@ from masterless.adapters.erlang.elixir.health.routing import (
     find_ring_problems,
     stale_presence_findings,
 )
-from masterless.adapters.erlang.elixir.health.services import ServiceTracker
+from masterless.adapters.erlang.elixir.health.services import SERVICE_MISSING, ServiceTracker
 from masterless.adapters.erlang.elixir.presence import StalePresenceDetector
 from masterless.adapters.erlang.elixir.state import AppStates, connected_pairs
 from masterless.adapters.erlang.health.checker import FindingsAndUnsettled
@@ -73,9 +73,12 @@ class ApplicationHealthChecker:
         }
         presences = {node: state.presences for node, state in steady.items() if not state.is_new}
         stale = self._copies.find_stale_copies(presences, connected_pairs(steady, presences))
+        services = self._services.check(states, now)
+        missing = [(node, each) for node, each in services if each.subcode == SERVICE_MISSING]
         groups = (
             (find_hung_processes(steady), 0),
-            (self._services.check(states, now), CONVERGES_US),
+            (missing, 0),
+            ([each for each in services if each not in missing], CONVERGES_US),
             (find_horde_problems(steady, states.keys(), reported_nodes), CONVERGES_US),
             (duplicate_name_findings(steady, lasting), 0),
             (find_pubsub_problems(steady), CONVERGES_US),

@@ -21,7 +21,9 @@ SERVICES = {
     "Elixir.Presence": {"trackers": {"Presence": 1}},
     "libring_carts": {"rings": {"carts": TEMPLATE}},
 }
-WITHOUT = ApplicationState(frozenset(), applications=SHOP, registered=frozenset({"rex"}))
+WITHOUT = ApplicationState(
+    frozenset(), applications=SHOP, versions={"shop": "1.0"}, registered=frozenset({"rex"})
+)
 
 
 def running(process):
@@ -29,10 +31,18 @@ def running(process):
 
 
 def findings_after(*polls):
-    """Return the findings once the last pair of states of a and b has lasted long enough."""
+    """Return the findings once the last pair of states of a and b has lasted long enough.
+
+    The state None stands for a node that doesn't respond.
+    """
     checker = ApplicationHealthChecker()
     for number, (a, b) in enumerate((*polls, polls[-1]), start=1):
-        states = {A: a._replace(connected=frozenset({B})), B: b._replace(connected=frozenset({A}))}
+        states = {A: a}
+        if b is not None:
+            states = {
+                A: a._replace(connected=frozenset({B})),
+                B: b._replace(connected=frozenset({A})),
+            }
         findings, _ = checker.check(states, set(), number * CONVERGES_US)
     return [(each.subcode, each.nodes) for each in findings]
 
@@ -45,11 +55,12 @@ def test_service_is_reported_until_it_returns(process):
 
 
 CHAT = running("chat")
+RESTARTED = WITHOUT._replace(creation=2)
 HARMLESS = {
     "never ran there": [(CHAT, WITHOUT)],
-    "stopped everywhere": [(CHAT, CHAT), (WITHOUT, WITHOUT)],
+    "never shared": [(CHAT, WITHOUT), (WITHOUT, WITHOUT)],
     "started again on one node": [(CHAT, CHAT), (WITHOUT, WITHOUT), (CHAT, WITHOUT)],
-    "restart": [(CHAT, CHAT), (CHAT, WITHOUT._replace(creation=2))],
+    "restart": [(CHAT, CHAT), (CHAT, RESTARTED), (CHAT, CHAT._replace(creation=2))],
     "not read yet": [(CHAT, CHAT), (CHAT, WITHOUT._replace(registered=frozenset()))],
     "shutdown": [(CHAT, CHAT), (CHAT, WITHOUT._replace(is_changing=True))],
     "application stopped": [
@@ -68,6 +79,40 @@ def test_absence_with_another_explanation_is_not_reported(case):
 def test_failure_that_spreads_stays_reported():
     findings = findings_after((CHAT, CHAT), (CHAT, WITHOUT), (CHAT, WITHOUT), (WITHOUT, WITHOUT))
     assert {nodes for _, nodes in findings} == {(A,), (B,)}
+
+
+@pytest.mark.parametrize(
+    ("restarted", "subcode"),
+    [
+        (RESTARTED, "shared-service-missing"),
+        (RESTARTED._replace(is_new=True), "shared-service-not-started"),
+        (RESTARTED._replace(versions={"shop": "2.0"}), "shared-service-not-started"),
+    ],
+)
+def test_service_that_a_restart_lost_is_an_alarm_unless_a_deploy_explains_it(restarted, subcode):
+    assert findings_after((CHAT, CHAT), (CHAT, None), (CHAT, restarted)) == [(subcode, (B,))]
+
+
+def test_alarm_follows_the_notice_about_a_new_node_without_a_gap():
+    checker = ApplicationHealthChecker()
+    a, new = CHAT._replace(connected=frozenset({B})), RESTARTED._replace(is_new=True)
+    for number, b in enumerate((CHAT, new, new, RESTARTED), start=1):
+        states = {A: a, B: b._replace(connected=frozenset({A}))}
+        findings, _ = checker.check(states, set(), number * CONVERGES_US)
+    assert [each.subcode for each in findings] == ["shared-service-missing"]
+
+
+GONE_EVERYWHERE = {
+    "at once": [(CHAT, CHAT), (WITHOUT, WITHOUT)],
+    "rolling deploy": [(CHAT, CHAT), *[(CHAT, RESTARTED)] * 3, (RESTARTED, RESTARTED)],
+}
+
+
+@pytest.mark.parametrize("case", GONE_EVERYWHERE)
+def test_service_that_no_node_runs_any_longer_is_mentioned_for_a_while(case):
+    polls = GONE_EVERYWHERE[case]
+    assert findings_after(*polls) == [("shared-service-gone", ())]
+    assert findings_after(*polls, *[polls[-1]] * 75) == []
 
 
 @pytest.mark.real
