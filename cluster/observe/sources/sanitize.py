@@ -145,6 +145,9 @@ def _sanitize_finding(finding: Finding) -> Finding:
         rings=tuple(safe_text(name, FUNCTION_MAX) for name in finding.rings[:LINES_MAX]),
         out_of_service=tuple(map(safe_name, filter(None, finding.out_of_service))),
         also_down=tuple(map(safe_name, filter(None, finding.also_down))),
+        step_parts=tuple(
+            safe_text(step, FINDING_CHARS_MAX) for step in finding.step_parts[:LINES_MAX]
+        ),
     )
 
 

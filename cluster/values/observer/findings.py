@@ -13,9 +13,11 @@ Recordings store findings by position. Add new fields at the end, each with a de
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, Literal
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from cluster.values.members import NodeId
 
@@ -38,6 +40,7 @@ FindingCode = str
 """A code from `cluster.observe.health.order`. A recording from a later release can contain others."""
 
 Severity = Literal["critical", "warning", "info"]
+_STEP_SEPARATOR: Final = "; "
 
 
 class Finding(Struct, frozen=True, array_like=True):
@@ -89,6 +92,21 @@ class Finding(Struct, frozen=True, array_like=True):
     """Running nodes whose replicas serve no requests, such as nodes in maintenance mode."""
     also_down: tuple[NodeId, ...] = ()
     """Further absent nodes that `cause` describes."""
+    step_parts: tuple[str, ...] = ()
+    """The actions from which `with_steps` has built `next_step`. Read them through `steps`."""
+
+    def with_steps(self, steps: Sequence[str]) -> Finding:
+        """Return a copy whose advice is these actions, in the order in which to take them."""
+        return replace(self, next_step=_STEP_SEPARATOR.join(steps), step_parts=tuple(steps))
+
+    @property
+    def steps(self) -> tuple[str, ...]:
+        """The advice, with one item for each action. A `next_step` that was set directly is one
+        action, and overrides the actions of an earlier `with_steps`.
+        """
+        if _STEP_SEPARATOR.join(self.step_parts) == self.next_step:
+            return self.step_parts
+        return (self.next_step,) if self.next_step else ()
 
     @property
     def severity(self) -> Severity:

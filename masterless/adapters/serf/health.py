@@ -273,7 +273,7 @@ def find_unjoined_agents(
         unaware = f"still {verb} {pronoun} as dead" if known else f"{negation} know {pronoun}"
         impact = f"{joined(part)} {status}, but {joined(largest)} {unaware}"
         command = f"serf join -rpc-addr={replies[part[0]].polled_address} {join_address}"
-        cause, step = "", command
+        cause, step = "", f"run {command}"
         subcode = "not-rejoined" if known else "never-joined"
         if not known and len(replies[part[0]].opinions) > 1:
             cause = "they belong to separate clusters"

@@ -241,6 +241,8 @@ class Reason(Struct, frozen=True):
     must_start: list[NodeId] = []
     since: int = 0
     """Start time in microseconds since 1970, or 0 if it is unknown."""
+    steps: list[str] = []
+    """The actions in `next_step`, in the order in which to take them."""
 
 
 REPLICA_STATE: Final = "replica state"
@@ -501,6 +503,7 @@ def _finding_to_reason(view: ClusterView, finding: Finding) -> Reason:
         outlook=finding.outlook,
         must_start=[name for name in finding.must_start if name not in running],
         since=finding.since,
+        steps=list(finding.steps),
     )
 
 

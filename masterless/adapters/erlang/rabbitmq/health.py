@@ -242,7 +242,7 @@ def _find_stopped_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
             "application-stopped",
             f"RabbitMQ is stopped on {joined(stopped)}",
             nodes=tuple(stopped),
-            next_step=commands,
+            next_step=f"run {commands}",
             subcode="rabbitmq-stopped",
         )
     if starting := cluster.nodes_in_phase("starting"):

@@ -54,12 +54,11 @@ def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
         )  # fmt: skip
         if any(not poll.listed[id_].name for id_ in poll.down.intersection(poll.voters)):
             note = "a member that has never started needs --initial-cluster-state existing"
-            finding = replace(
-                finding, next_step=f"{step}; {note}; {IF_STARTED_AS_NEW}", first_step=step
-            )
+            steps = [f"{step}; {note}", IF_STARTED_AS_NEW]
+            finding = replace(finding.with_steps(steps), first_step=step)
         if hung := poll.names_of(poll.down.intersection(poll.voters, poll.hung)):
             note = f"if resuming doesn't help, check the log and peer certificate of {joined(hung)}"
-            finding = replace(finding, next_step=f"{finding.next_step}; {note}", first_step=step)
+            finding = replace(finding.with_steps([*finding.steps, note]), first_step=step)
         yield CandidateFinding(_with_unidentified_servers(finding, poll))
     elif not poll.leader:
         short = poll.outage_text or "all members are up"

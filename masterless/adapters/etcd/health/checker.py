@@ -155,11 +155,11 @@ class EtcdHealthChecker:
         elif gone:
             impact = "One more failure would stop all writes"
             names = tuple(poll.names_of(poll.down | poll.partitioned))
-            step, short_step = poll.restart_advice()
+            steps, short_step = poll.restart_advice()
             finding = Finding(
                 "no-spare", impact, poll.outage_text, names,
-                next_step=step, short_step=short_step, subcode="member-down",
-            )  # fmt: skip
+                short_step=short_step, subcode="member-down",
+            ).with_steps(steps)  # fmt: skip
             if (
                 poll.down <= poll.hung and not poll.partitioned
             ):  # `check_hung_members` reports the cause.

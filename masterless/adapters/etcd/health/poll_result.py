@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from cluster.client.network.routing import silence_causes
 from cluster.observe.polling.checks import quorum_size
-from cluster.observe.view.format import joined, with_verb
+from cluster.observe.view.format import joined, singular_or_plural, with_verb
 from cluster.values.members import NOBODY, Address, NodeId
 from cluster.values.observer.evidence import Caveat, Evidence, Location, Replica, Requirement
 from masterless.adapters.etcd.client import EtcdMember
@@ -26,7 +26,7 @@ IF_STARTED_AS_NEW: Final = (
 """To its peers, a member with another cluster ID looks as if it had never started. Its data directory
 keeps that ID even if its options are corrected.
 """
-FullAndShortText = tuple[str, str]
+StepsAndShortText = tuple[list[str], str]
 AdviceAndNodesToStart = tuple[str, tuple[NodeId, ...]]
 
 
@@ -202,26 +202,28 @@ class PollResult(NamedTuple):
         ]
         return " and ".join(parts)
 
-    def restart_advice(self) -> FullAndShortText:
-        """Return the full and the short advice for members that are down while there is a quorum.
+    def restart_advice(self) -> StepsAndShortText:
+        """Return the steps and the short advice for members that are down while there is a quorum.
 
         Hung, partitioned and replaced members have findings of their own.
         """
         down = self.down - self.hung - self.replaced
         if not down:
-            return "", ""
+            return [], ""
         new = sorted(id_ for id_ in down if not self.listed[id_].name)
         old = self.names_of(down.difference(new))
         steps = [self.new_member_advice(id_) for id_ in new]
         start = f"start {joined(old or self.names_of(new))}"
         it = "it" if len(old or new) == 1 else "each"
         if not old:
-            return "; ".join(steps), f"{start}, or remove {it}"
-        restart = (
-            f"{start} with the same data directory, or test the peer URL if {it} is running; if the "
-            "data is lost, remove the member before you add it again"
-        )
-        return "; ".join([restart, *steps]), f"{start} with the same data"
+            return steps, f"{start}, or remove {it}"
+        member = singular_or_plural(old, old[0], "a member")
+        restart = [
+            f"{start} with the same data directory",
+            f"if {member} is already running, test its peer URL",
+            f"if {member} has lost its data, remove the member before you add it again",
+        ]
+        return [*restart, *steps], f"{start} with the same data"
 
     def new_member_advice(self, member_id: int) -> str:
         """Return the advice for a member that was added but never started. It assumes a quorum."""

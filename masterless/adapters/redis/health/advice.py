@@ -17,7 +17,7 @@ from masterless.adapters.redis.slots import OUTAGE_STEPS, PollResult, is_one_slo
 
 
 class RepairStep(NamedTuple):
-    """One action for the operator."""
+    """One action for the operator, or a remark on the previous one if its code is "note"."""
 
     code: str
     text: str
@@ -39,9 +39,14 @@ def with_advice(finding: Finding, steps: Sequence[RepairStep]) -> Finding:
     """Return a copy of the finding with the recommended actions added."""
     if not steps:
         return finding
+    actions: list[str] = []
+    for step in steps:
+        if step.code == "note" and actions:
+            actions[-1] += f"; {step.text}"
+        else:
+            actions.append(step.text)
     return replace(
-        finding,
-        next_step="; ".join(step.text for step in steps),
+        finding.with_steps(actions),
         first_step=steps[0].text if len(steps) > 1 else "",
         short_step=steps[0].short,
     )
@@ -59,6 +64,12 @@ def rejected_queries_finding(
 SCRIPT_ENDS: Final = "Clients resume when the script ends"
 CHECK_BUS: Final = "test the cluster bus port between the nodes, and check their load"
 """The next step if running nodes don't hear from each other, which doesn't show the cause."""
+_FOLLOWING_STEPS: Final = {
+    "resume": "otherwise, check the host",
+    "check-host": "start any stopped server",
+    "add-replica": "CLUSTER FORGET the old ID",
+}
+"""The action that follows a step of `rejoin_steps`, by that step's code."""
 
 
 def diagnose_address_reuse(
@@ -322,12 +333,12 @@ def rejoin_steps(
     unknown = [id_ for id_ in rest if poll.outages.get(id_) in (None, "lost")]
     former = [id_ for id_ in (*stopped, *unknown) if not poll.lines[id_].master]
     actions = (
-        ("copy-files", former, "copy the files of {} first", ", because a former master deletes its data when it rejoins"),
-        ("resume", hung, "resume {}", " if paused (kill -CONT), or check the host"),
+        ("copy-files", former, "copy the files of {} first", " (appendonlydir and dump.rdb), because a former master deletes its data when it rejoins"),
+        ("resume", hung, "resume {}", " if paused (kill -CONT)"),
         ("start", stopped, "start {}", ""),
-        ("check-host", unknown, "check whether the host of {} is up", ", and start any stopped server"),
+        ("check-host", unknown, "check whether the host of {} is up", ""),
         ("check-bus", cut_off, "test the cluster bus port of {}", ""),
-        ("add-replica", replaced, "add a replica in place of {}", ", and CLUSTER FORGET the old ID"),
+        ("add-replica", replaced, "add a replica in place of {}", ""),
         ("read-log", stalled_ids, "read the log of {}", ""),
     )  # fmt: skip
     outages = {poll.outages.get(id_) for id_ in down_ids}
@@ -340,6 +351,8 @@ def rejoin_steps(
         if len(ids) > 1 and ids == previous:
             text = action.format(f"those {len(ids)} nodes")
         steps.append(RepairStep(code, f"{text}{detail}", short))
+        if code in _FOLLOWING_STEPS:
+            steps.append(RepairStep(code, _FOLLOWING_STEPS[code]))
         previous = ids
     return [*steps, *_old_master_address_steps(poll, stalled_ids)]
 

@@ -378,7 +378,7 @@ def test_json_has_the_fields_of_a_finding() -> None:
     assert document["reasons"] == [
         {
             "word": "copies-missing", "text": describe_finding(reported), "nodes": ["n1"], "severity": "warning",
-            "subcode": "s", "impact": "I", "cause": "C", "next_step": "N", "outlook": "O",
+            "subcode": "s", "impact": "I", "cause": "C", "next_step": "N", "steps": ["N"], "outlook": "O",
             "must_start": ["n2"], "since": 7,
         }
     ]  # fmt: skip

@@ -143,6 +143,14 @@ async def test_token_is_renewed_after_a_change_of_roles(cluster: Recorded, monke
 
 
 @pytest.mark.slow
+async def test_dead_member_has_one_step_for_each_action(cluster: Recorded) -> None:
+    kill(cluster, AT_N3)
+    reason = (await cluster.look(4)).reasons[0]
+    assert len(reason.steps) == 3
+    assert reason.next_step == "; ".join(reason.steps)
+
+
+@pytest.mark.slow
 async def test_dead_learner_neither_stops_service_nor_helps_an_election(cluster: Recorded) -> None:
     for answers in cluster.answers.values():
         answers[MEMBERS] = answers[MEMBERS].replace('"name":"n3"', '"name":"n3","isLearner":true')

@@ -45,7 +45,7 @@ FINDINGS = {
     "never joined": [
         {
             "impact": "s3 is up, but s1 and s2 do not know it",
-            "next_step": "serf join -rpc-addr=127.0.0.1:PORT 127.0.0.1:7946",
+            "next_step": "run serf join -rpc-addr=127.0.0.1:PORT 127.0.0.1:7946",
         }
     ],
     "separate clusters": [
@@ -58,7 +58,7 @@ FINDINGS = {
     "restarted alone": [
         {
             "impact": "s3 is up, but s1 and s2 still report it as dead",
-            "next_step": "serf join -rpc-addr=127.0.0.1:PORT 127.0.0.1:7946",
+            "next_step": "run serf join -rpc-addr=127.0.0.1:PORT 127.0.0.1:7946",
         }
     ],
     "only one encrypts": [

@@ -75,7 +75,9 @@ async def test_offsets_prove_a_loss_only_if_they_include_writes(
     cluster.shards = [["nodes", [["id", old, "replication-offset", sent, "health", "fail"]]]]
     reasons = {reason.word: reason for reason in (await cluster.look()).reasons}
     assert ("data-lost" in reasons) == is_lost
-    assert re.search("copy .*r7801.* start r7801", reasons["copies-missing"].next_step)
+    copy, start = reasons["copies-missing"].steps
+    assert re.search("copy .*r7801.*appendonlydir and dump.rdb", copy)
+    assert start == "start r7801"
 
 
 async def test_dead_shard_is_followed_by_clusterdown(monkeypatch: pytest.MonkeyPatch) -> None:
