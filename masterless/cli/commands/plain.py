@@ -146,7 +146,9 @@ async def _inspect(
     glyphs: GlyphSet,
     on_opened: Callable[[], None],
 ) -> None:
-    """Print the verdict, the members and the earlier incidents, and then events until cancelled."""
+    """Print the verdict and its advice, the members and the earlier incidents. Then print events
+    until cancelled.
+    """
     feed, changes = _ViewFeed(source), ChangeLog(print_line, now_us)
     source.start()
     try:
@@ -158,9 +160,8 @@ async def _inspect(
                     streamed += feed.update()
         is_forwarded = isinstance(source, LiveSource) and source.is_forwarded
         feed.view = with_access(with_launcher(feed.view), is_forwarded=is_forwarded)
-        changes.print_verdict(feed.view, feed.now)
+        changes.print_diagnosis(feed.view, feed.now)
         _print_opening(print_line, feed, glyphs)
-        changes.print_advice(feed.view, feed.now)
         if isinstance(source, LiveSource) and feed.view.nodes:
             history = await source.fetch_history()
             view = await first_view(history, streamed + feed.update())

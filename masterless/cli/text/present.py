@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from msgspec.structs import replace
-
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.nodes.node_states import node_states
@@ -15,7 +13,7 @@ from cluster.observe.wording.layout import format_table, format_time
 from cluster.observe.wording.older_failures import missing_history_texts
 from cluster.values.snapshot import RingTable
 from masterless.cli.text.ownership import ownership_table
-from masterless.cli.text.status import status_text
+from masterless.cli.text.status import table_lines
 from masterless.cli.text.status_report import build_status
 from tui.explain.ring_state import ring_state
 from tui.scene import Scene
@@ -42,8 +40,7 @@ def member_lines(view: ClusterView, now: int) -> list[str]:
     scene = Scene(view, now)
     ring, table = ring_state(scene), _partitioned_ring(scene)
     if table is None:
-        _verdict, *lines = status_text(replace(build_status(view, now), advice=[]))
-        return lines
+        return table_lines(build_status(view, now)) if view.nodes else []
     rows = [["node", "state", "partitions"]]
     for name, state in ring.states.items():
         owned = sorted(ring.owned.get(name, ()))

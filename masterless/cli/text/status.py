@@ -3,28 +3,29 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
-from typing import Final
+from collections.abc import Container, Iterable, Mapping, Sequence
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from cluster.analysis.percentages import format_percent
 from cluster.observe.details.detail_labels import display_label
 from cluster.observe.health.advice import advice_steps
-from cluster.observe.health.advice_step import applicable_steps
+from cluster.observe.health.advice_step import AdviceStep, applicable_steps
 from cluster.observe.health.findings import assess_health
+from cluster.observe.health.order import rule_for
 from cluster.observe.health.problems.storage.replication import REPLICA_ALARMS
 from cluster.observe.health.restarts import serves_despite_failures
 from cluster.observe.health.verdict import finding_age_text, verdict
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.state.observed import skipped_text
-from cluster.observe.view.format import StatusLine, counted, joined
+from cluster.observe.view.format import FindingSpan, StatusLine, capitalized, counted, joined
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.finding_text import as_listed, describe_finding, uncapitalize
 from cluster.observe.wording.layout import format_table_to_fit, format_time, wrap_lines
 from cluster.observe.wording.small_rings import no_partitions_text
 from cluster.values.members import STOPPED
-from cluster.values.observer.findings import STILL_SERVING_PREFIX
+from cluster.values.observer.findings import STILL_SERVING_PREFIX, Finding
 from cluster.values.observer.observed import SkippedCheck
 from masterless.cli.text.observed_report import (
     format_duplicate_processes,
@@ -44,6 +45,18 @@ DETAILS_MAX: Final = 3
 """
 
 
+HARMLESS_DETAILS: Final = frozenset({"nodes-agree/node-started"})
+"""The rules of the notices that a headline omits, unless it has nothing else."""
+
+
+class Statement(NamedTuple):
+    """A sentence of the verdict, and the steps to print below it."""
+
+    finding: Finding
+    text: str
+    steps: Sequence[str] = ()
+
+
 def status_text(report: Status, width: int | None = None, summary: Sequence[str] = ()) -> list[str]:
     """Format a status report as human-readable lines. If `width` is given, fit the lines into that
     many columns. The lines in `summary`, which come from `summary_lines`, replace the verdict.
@@ -52,30 +65,58 @@ def status_text(report: Status, width: int | None = None, summary: Sequence[str]
     lines = wrap_lines([*_format_outage_prediction(report), *summary], width)
     if report.nodes:
         lines += wrap_lines(_advice_lines(report, " ".join(summary)), width)
-        lines += format_table_to_fit(_node_rows(report), width)
-        lines += wrap_lines([*_footer_lines(report), *_external_system_lines(report)], width)
+        lines += table_lines(report, width)
     return lines
+
+
+def table_lines(report: Status, width: int | None = None) -> list[str]:
+    """Return the table of nodes, and the lines that follow it."""
+    notes = [*_footer_lines(report), *_external_system_lines(report)]
+    return [*format_table_to_fit(_node_rows(report), width), *wrap_lines(notes, width)]
+
+
+def step_line(sentences: str) -> str:
+    """Format one step. Every system's advice has this form."""
+    return f"- {sentences}"
+
+
+def finding_step_lines(steps: Iterable[str], node_names: Container[str]) -> list[str]:
+    """Format the steps of a finding, which aren't sentences yet. A step that starts with a node's
+    name or with code keeps its case.
+    """
+    lines: list[str] = []
+    for step in steps:
+        word = step.partition(" ")[0].rstrip(",")
+        is_prose = word.isalpha() and word not in node_names
+        lines.append(step_line(f"{capitalized(step) if is_prose else step}."))
+    return lines
+
+
+def printed_advice(steps: Sequence[AdviceStep]) -> Sequence[AdviceStep]:
+    """Return all steps, or none if the advice would begin with a last resort."""
+    return steps if applicable_steps(steps) else ()
 
 
 def with_applicable_advice(report: Status, view: ClusterView, now: int) -> Status:
     """Prepare a report for `status_text`, whose advice never begins with a last resort."""
-    steps = advice_steps(view, now)
-    return replace(report, advice=[step.text for step in steps] if applicable_steps(steps) else [])
+    return replace(report, advice=[step.text for step in printed_advice(advice_steps(view, now))])
 
 
 def _advice_lines(report: Status, already_printed: str) -> list[str]:
     """Return the lines that follow the verdict: the causes and the steps that it lacks."""
     if report.architecture is not None:
         own_steps = [f"{each.text}." for each in report.reasons if each.cause and each.next_step]
-        return [f"- {step}" for step in (*own_steps, *report.advice)]
+        return [step_line(step) for step in (*own_steps, *report.advice)]
+    names = {node.name for node in report.nodes}
+    printed = already_printed.casefold()
     lines: list[str] = []
     for reason in report.reasons:
-        if any(part not in already_printed for part in (reason.cause, reason.next_step)):
-            lines += _reason_lines(reason)
+        if any(part.casefold() not in printed for part in (reason.cause, *reason.steps)):
+            lines += _reason_lines(reason, names)
     for notice in report.notices:
-        is_printed = notice.impact in already_printed and notice.next_step in already_printed
-        if notice.next_step and not is_printed:
-            lines.append(f"{notice.text}.")
+        parts = (notice.impact, *notice.steps)
+        if notice.steps and any(part.casefold() not in printed for part in parts):
+            lines += _reason_lines(notice, names)
     return lines
 
 
@@ -110,39 +151,62 @@ def _format_outage_prediction(report: Status) -> list[str]:
     lines += [f"{text}." for text in prediction.data_risks]
     risks = {notice.impact for notice in report.notices if notice.word == "caveat"}
     lines += [f"Warning: {text}." for text in prediction.warnings if text in risks]
-    assumptions = [text for text in prediction.warnings if text not in risks]
-    if assumptions and prediction.outcome == "safe":
-        count = counted(len(assumptions), "general assumption")
-        lines.append(f"The prediction rests on {count}, which --json lists.")
+    if prediction.outcome == "safe":
+        lines += [f"{text}." for text in prediction.warnings if text not in risks]
     return [heading, *(f"  {line}" for line in lines), ""]
 
 
 def summary_lines(view: ClusterView, now: int, line: StatusLine | None = None) -> list[str]:
     """Return the verdict as lines of text. If an external system needs an operator, each finding
-    has its own line, with its full cause and its next step.
+    has its own line with its full cause, and its steps follow that line.
     """
     line = line or verdict(view, now)
+    statements = verdict_statements(view, now, line)
+    if not _detailed_findings(view, now, line):
+        return [" ".join(statement.text for statement in statements)]
+    return [text for statement in statements for text in (statement.text, *statement.steps)]
+
+
+def verdict_statements(
+    view: ClusterView, now: int, line: StatusLine, omitted: Container[str] = HARMLESS_DETAILS
+) -> list[Statement]:
+    """Return the sentences of a verdict, with the steps of an external system as separate lines.
+    `omitted` names the rules of the notices to leave out.
+    """
+    health, detailed = assess_health(view, now), _detailed_findings(view, now, line)
+    spans = [line.spans[0], *(span for span in line.spans[1:] if not _is_among(span, omitted))]
+    if detailed:
+        problems = [entry.finding for entry in health.headlines]
+        spans.sort(key=lambda span: [*problems, span.finding].index(span.finding))
+    statements: list[Statement] = []
+    for start, end, finding in spans:
+        if finding in detailed and (finding.cause or finding.next_step):
+            statements.append(full_statement(view, now, finding))
+        else:
+            statements.append(Statement(finding, line.full_text[start:end]))
     if serves_despite_failures(view, now):
-        return [f"{STILL_SERVING_PREFIX}{uncapitalize(line.full_text, view.nodes)}"]
-    detailed = list(view.adapter_findings)
-    detailed += [span.finding for span in line.spans if span.finding.subcode in REPLICA_ALARMS]
-    health = assess_health(view, now)
-    is_unverified = bool(detailed and health.unverified)
-    if not is_unverified and not any(finding.alarm or finding.next_step for finding in detailed):
-        return [line.full_text]
-    lines: list[str] = []
-    problems = [entry.finding for entry in health.headlines]
-    for span in sorted(line.spans, key=lambda span: [*problems, span.finding].index(span.finding)):
-        finding = span.finding
-        if finding not in detailed or not (finding.cause or finding.next_step):
-            lines.append(line.full_text[span.start : span.end])
-            continue
-        listed = replace(as_listed(finding, health.alarms), next_step="")
-        problem = describe_finding(listed, finding_age_text(view, now, finding))
-        lines.append(f"{problem}.")
-        if finding.next_step:
-            lines.append(f"  Next step: {finding.next_step}.")
-    return lines
+        text = f"{STILL_SERVING_PREFIX}{uncapitalize(statements[0].text, view.nodes)}"
+        statements[0] = statements[0]._replace(text=text)
+    return statements
+
+
+def full_statement(view: ClusterView, now: int, finding: Finding) -> Statement:
+    """Describe a finding of an external system with its full cause and its steps."""
+    listed = as_listed(finding, assess_health(view, now).alarms).with_steps(())
+    problem = describe_finding(listed, finding_age_text(view, now, finding))
+    return Statement(finding, f"{problem}.", finding_step_lines(finding.steps, view.nodes))
+
+
+def _is_among(span: FindingSpan, rule_names: Container[str]) -> bool:
+    return rule_for(span.finding.code, span.finding.subcode).name in rule_names
+
+
+def _detailed_findings(view: ClusterView, now: int, line: StatusLine) -> list[Finding]:
+    """Return the findings to print in full, or [] if no external system needs an operator."""
+    findings = list(view.adapter_findings)
+    findings += [span.finding for span in line.spans if span.finding.subcode in REPLICA_ALARMS]
+    needs_action = any(finding.alarm or finding.next_step for finding in findings)
+    return findings if needs_action or assess_health(view, now).unverified else []
 
 
 def _external_system_lines(report: Status) -> list[str]:
@@ -167,12 +231,12 @@ def _external_system_lines(report: Status) -> list[str]:
     ]
 
 
-def _reason_lines(reason: Reason) -> list[str]:
-    """Put the next step on its own line, because it often names the same nodes as the cause."""
-    if not reason.next_step or (not reason.cause and len(reason.nodes) < 2):
+def _reason_lines(reason: Reason, node_names: Container[str]) -> list[str]:
+    """Return a line for the problem, and one for each of its steps."""
+    if not reason.steps:
         return [f"{reason.text}."]
     problem = f"{reason.impact}: {reason.cause}" if reason.cause else reason.impact
-    return [f"{problem}.", f"  Next step: {reason.next_step}."]
+    return [f"{problem}.", *finding_step_lines(reason.steps, node_names)]
 
 
 def _footer_lines(report: Status) -> list[str]:

@@ -19,7 +19,7 @@ from cluster.values.snapshot import (
     SystemTraits,
 )
 from masterless.adapters.erlang.node_details import NodeResponses, ProcessCount, detail_rows
-from masterless.cli.text.status import status_text
+from masterless.cli.text.status import table_lines
 from masterless.cli.text.status_report import build_status
 from tests.tui.picture import assert_golden_body
 from tests.tui.story import START
@@ -232,7 +232,7 @@ def test_unconnected_nodes_do_not_agree() -> None:
 def test_status_omits_columns_that_erlang_does_not_report() -> None:
     shown = scene()
     document = build_status(shown.view, shown.now)
-    head, *lines = status_text(document)[2:]
+    head, *lines = table_lines(document)
     assert head.split() == ["node", "state", "seen", "by", "details"]
     assert lines[0].endswith("longest mailbox 3,104 at Quiz.Router, run queue 2, processes 1,204")
     assert document.nodes[0].keys is None

@@ -17,7 +17,12 @@ from masterless.cli.text.observed_report import (
     format_recoveries,
 )
 from masterless.cli.text.ring import rings_json, rings_text
-from masterless.cli.text.status import diagnosis_fingerprint, status_text, summary_lines
+from masterless.cli.text.status import (
+    diagnosis_fingerprint,
+    finding_step_lines,
+    status_text,
+    summary_lines,
+)
 from masterless.cli.text.status_report import build_status
 from tests.tui.observed_cluster import NAMES, TEMPLATE, ObservedCluster
 
@@ -38,7 +43,7 @@ def printed(cluster: ObservedCluster) -> list[str]:
 
 def test_each_problem_is_printed_once_with_its_next_step() -> None:
     findings = [
-        Finding(code, f"Problem {name} affects clients", f"cause {name}" + " x" * 70, (node,), next_step=f"step {name}")
+        Finding(code, f"Problem {name} affects clients", f"cause {name}" + " x" * 70, (node,), next_step=f"Step {name}")
         for code, name, node in (("too-few-owners", "one", A), ("copies-missing", "two", B))
     ]  # fmt: skip
     cluster = cluster_with(*findings)
@@ -66,9 +71,21 @@ def test_member_that_owns_nothing_is_listed() -> None:
 
 
 def test_next_step_of_a_notice_is_printed() -> None:
-    notice = Finding("not-started", f"{D} failed to join", alarm=False, next_step="resume the join")
+    notice = Finding("not-started", f"{D} failed to join", alarm=False, next_step="Resume the join")
     cluster = cluster_with(notice)
     assert "\n".join(printed(cluster)).count(notice.next_step) == 1
+
+
+def test_replaced_advice_keeps_none_of_its_earlier_steps() -> None:
+    finding = Finding("no-spare", "Writes are at risk").with_steps(["copy it", "start it"])
+    assert replace(finding, next_step="check again").steps == ("check again",)
+    assert replace(finding, next_step="").steps == ()
+
+
+def test_step_that_starts_with_a_name_or_code_keeps_its_case() -> None:
+    steps = ["web is cut off", "mnesia:start() there", "start web"]
+    expected = ["- web is cut off.", "- mnesia:start() there.", "- Start web."]
+    assert finding_step_lines(steps, ["web"]) == expected
 
 
 def test_rolling_restart_waits_for_pending_hints() -> None:

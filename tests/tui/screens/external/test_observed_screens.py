@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.observe.health.cluster_state import cluster_state
 from cluster.observe.state.data.placement import Health
 from cluster.observe.state.observed import ring_availability
-from cluster.observe.view.format import abbreviate_names
+from cluster.observe.view.format import abbreviate_names, capitalized
 from cluster.observe.view.names import ScreenName
 from cluster.observe.view.pack import pack_facts, unpack_facts
 from cluster.observe.view.rings.ring_ranges import build_layout
@@ -174,7 +174,7 @@ def test_real_names_reach_advice_json_and_recordings(name: str) -> None:
     report = build_status(cluster.view, cluster.at)
     assert name in [each.name for each in report.nodes]
     assert report.verdict.startswith(name)
-    assert any(step in line for line in status_text(report))
+    assert any(step.removeprefix("run") in line for line in status_text(report))
     assert unpack_facts(pack_facts(facts, [0] * len(facts))).facts == facts
 
 
@@ -222,7 +222,7 @@ def test_a_command_is_shown_completely_or_not_at_all(size: tuple[int, int]) -> N
         " ".join(status_text(build_status(cluster.view, cluster.at), size[0])).split()
     )
     assert finding.cause in printed
-    assert finding.next_step in printed
+    assert capitalized(finding.next_step) in printed
 
 
 @pytest.mark.slow
