@@ -190,8 +190,8 @@ RULES: Final = (
         "not-started",
         None,
         "info",
-        "An etcd member was added to the cluster but has not started, or a Cassandra node failed "
-        "to join.",
+        "An etcd member was added to the cluster but has not started, a Cassandra node failed "
+        "to join, or a shared service of Erlang nodes isn't running.",
     ),
     _advice("versions-differ", description="The members run different software versions."),
     _advice(
