@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from ipaddress import ip_address
+from ipaddress import IPv6Address, ip_address
 from math import inf
 from typing import Final, NamedTuple
 
@@ -57,6 +57,8 @@ LOCAL_ADDRESS: Final = Diagnosis(
     "none",
     "A member gives clients a loopback or wildcard address, although the cluster has several hosts.",
 )
+_LOOPBACK_ALIASES: Final = {"localhost": "127.0.0.1", "0.0.0.0": "127.0.0.1", "::": "::1"}
+"""The address that a client reaches when it connects to each of these hosts."""
 
 
 class ClientAddress(NamedTuple):
@@ -66,6 +68,11 @@ class ClientAddress(NamedTuple):
     @property
     def text(self) -> Address:
         return format_address(self.host, self.port)
+
+    @property
+    def canonical(self) -> ClientAddress:
+        """The form that all spellings of this address share, as far as that needs no lookup."""
+        return ClientAddress(_canonical_host(self.host), self.port)
 
 
 class Announcement(NamedTuple):
@@ -175,9 +182,18 @@ def _is_ip_address(host: str) -> bool:
     return True
 
 
+def _canonical_host(host: str) -> str:
+    host = host.lower().removesuffix(".")
+    if _is_ip_address(host):
+        address = ip_address(host)
+        mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None
+        host = str(mapped or address)
+    return _LOOPBACK_ALIASES.get(host, host)
+
+
 def is_local_host(host: str) -> bool:
     """Return whether a host leads every client to the client's own machine."""
-    return host == "localhost" or is_loopback(host) or is_wildcard(host)
+    return is_loopback(_canonical_host(host)) or is_wildcard(host)
 
 
 def check_shared_addresses(
@@ -186,15 +202,15 @@ def check_shared_addresses(
     """Report members that have no address of their own. A member can also announce a common
     address, such as that of a load balancer.
     """
-    pairs = {(address, each.node) for each in announcements for address in each.addresses}
+    pairs = {(address.canonical, each.node) for each in announcements for address in each.addresses}
     owners = group_pairs(pairs)
     shared = {
-        each.addresses[0]
+        each.addresses[0].canonical: each.addresses[0]
         for each in announcements
-        if each.addresses and all(len(owners[address]) > 1 for address in each.addresses)
+        if each.addresses and all(len(owners[address.canonical]) > 1 for address in each.addresses)
     }
-    for address in sorted(shared):
-        nodes = sort_nodes(owners[address])
+    for canonical, address in sorted(shared.items()):
+        nodes = sort_nodes(owners[canonical])
         yield Finding(
             "address-differs",
             f"Clients can't choose between {joined(nodes)}",

@@ -59,3 +59,26 @@ def test_loopback_url_is_wrong_only_with_several_hosts(peer, client, down, subco
     }
     poll = PollResult({}, listed, {1: "n1", 2: "n2"}, frozenset(down), 0)
     assert [f.subcode for f in check_client_urls(poll, advertised_addresses(poll))] == subcodes
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "is_shared"),
+    [
+        ("127.0.0.1:2379", "localhost:2379", True),
+        ("0.0.0.0:2379", "LOCALHOST.:2379", True),
+        ("[::1]:2379", "[0:0:0:0:0:0:0:1]:2379", True),
+        ("[::ffff:127.0.0.1]:2379", "127.0.0.1:2379", True),
+        ("all.invalid.:2379", "all.invalid:2379", True),
+        ("127.0.0.2:2379", "localhost:2379", False),
+        ("127.0.0.1:2379", "[::1]:2379", False),
+        ("127.0.0.1:2379", "localhost:2479", False),
+    ],
+)
+def test_spellings_of_one_address_are_shared(one, other, is_shared) -> None:
+    listed = {
+        n: Member(n, f"n{n}", [f"http://127.0.0.1:{n}380"], [f"http://{client}"])
+        for n, client in ((1, one), (2, other))
+    }
+    poll = PollResult({}, listed, {1: "n1", 2: "n2"}, frozenset(), 0)
+    findings = check_client_urls(poll, advertised_addresses(poll))
+    assert [f.nodes for f in findings] == ([("n1", "n2")] if is_shared else [])
