@@ -15,6 +15,7 @@ The client sends only the commands in `ALLOWED`:
   that the queues are small.
 - `CLIENT LIST` is sent if clients might be paused and the server doesn't report that itself. It also
   dates a master's last sync, once per connection, if the master has counted several syncs.
+- `FUNCTION LIST` is sent if a node has function libraries, and again whenever they might have changed.
 - `PFCOUNT` is sent once after each `CLIENT PAUSE`, on a second connection (see `pause_probe`).
 - `CONFIG GET` is sent if a master requires a minimum number of replicas. The default user also
   reads `save` and `cluster-*` in a survey, and the election settings of a replica that has
@@ -54,6 +55,8 @@ from masterless.adapters.redis.pause_probe import KEY_PREFIX, WritePauseProbe
 from masterless.adapters.redis.replies import (
     CLIENTS_MAX,
     FULL_SYNCS,
+    LIBRARIES,
+    LIBRARY_COUNT,
     LINKED_AT_UPTIME,
     MODULES,
     PARTIAL_SYNCS,
@@ -67,6 +70,7 @@ from masterless.adapters.redis.replies import (
     may_be_write_paused,
     parse_cluster_nodes,
     parse_info,
+    parse_library_names,
     parse_module_names,
     parse_own_offset,
     parse_send_buffer_sizes,
@@ -79,7 +83,14 @@ from masterless.adapters.redis.replies import (
 )
 
 ALLOWED: Final = frozenset(
-    {"AUTH", "CLUSTER NODES", "CLUSTER INFO", "CLUSTER COUNT-FAILURE-REPORTS", "INFO"}
+    {
+        "AUTH",
+        "CLUSTER NODES",
+        "CLUSTER INFO",
+        "CLUSTER COUNT-FAILURE-REPORTS",
+        "INFO",
+        "FUNCTION LIST",
+    }
 ) | {"CLUSTER SHARDS", "CLUSTER LINKS", "CLIENT LIST", "CONFIG GET", "PFCOUNT", "ACL DRYRUN"}
 """All commands that the client may send. None of them changes data or settings."""
 TLS: Final = frozenset(
@@ -112,6 +123,12 @@ _VERIFY_MODES: Final = {
 }
 _STATE_FIELDS: Final = ("run_id", "role", "master_link_status", "loading", "cluster_state")
 """The `INFO` fields whose change starts fast polling."""
+_LIBRARY_FIELDS: Final = (
+    *("run_id", "master_replid", "master_link_status", "loading", LIBRARY_COUNT),
+    *(f"cmdstat_function|{name}" for name in ("load", "delete", "flush", "restore")),
+)
+"""The `INFO` fields of which one changes whenever the function libraries do."""
+_FUNCTIONS: Final = ("FUNCTION LIST",)
 _NODES: Final = ("CLUSTER NODES",)
 _CLUSTER_INFO: Final = ("CLUSTER INFO",)
 _INFO_ALL: Final = ("INFO", "all")
@@ -359,6 +376,7 @@ class RedisServer:
             if self._last_link is None:
                 self._last_link = await self._fetch_last_link(info)
             info |= self._last_link
+            info |= await self._fetch_libraries(info)
             if not self._plan.is_slow() or _CLUSTER_INFO in replies:
                 self._settings = await self._fetch_settings(info)
             info |= self._settings | self._surveyed | self._cluster_info
@@ -419,6 +437,17 @@ class RedisServer:
             return {}
         uptime_s = int_or_zero(info.get("uptime_in_seconds", ""))
         return {LINKED_AT_UPTIME: str(max(0, uptime_s - age_s))}
+
+    async def _fetch_libraries(self, info: InfoFields) -> dict[str, str]:
+        """Fetch the names of the function libraries, unless `INFO` shows none or no change."""
+        if not int_or_zero(info.get(LIBRARY_COUNT, "")):
+            return {LIBRARIES: ""}
+        if info.get("loading", "0") != "0":
+            return {}
+        if all(info.get(name) == self.info.get(name) for name in _LIBRARY_FIELDS):
+            return {LIBRARIES: self.info[LIBRARIES]} if LIBRARIES in self.info else {}
+        (reply,) = await self._execute([_FUNCTIONS])
+        return {LIBRARIES: parse_library_names(reply)} if isinstance(reply, list) else {}
 
     async def _fetch_settings(self, info: InfoFields) -> dict[str, str]:
         """Fetch the minimum number of replicas if `INFO` shows that a master has one, and the

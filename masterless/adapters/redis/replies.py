@@ -31,7 +31,7 @@ SLOTS: Final = 16_384
 PARTITIONS: Final = 256
 HOUSEKEEPING: Final = frozenset(
     {"acl", "auth", "client", "cluster", "command", "config", "hello", "info", "ping", "psync"}
-) | {"replconf", "select"}
+) | {"replconf", "select", "function|list"}
 """Commands of replication and monitoring, which don't count as client traffic."""
 InfoFields = Mapping[str, str]
 """The fields of a reply to `INFO`, by name."""
@@ -39,6 +39,11 @@ SAVE_POINTS: Final = "save"
 """The setting that schedules snapshots. It is stored beside the fields of `INFO`."""
 MODULES: Final = "loadmodule"
 """The field beside those of `INFO` that has the names of all loaded modules, separated by spaces."""
+LIBRARY_COUNT: Final = "number_of_libraries"
+LIBRARIES: Final = "library-names"
+"""The field beside those of `INFO` that has the names of all function libraries, separated by spaces.
+It is absent if the user may not list them.
+"""
 FULL_SYNCS: Final = "sync_full"
 PARTIAL_SYNCS: Final = "sync_partial_ok"
 LINKED_AT_UPTIME: Final = "linked-at-uptime"
@@ -219,6 +224,12 @@ def parse_module_names(info_text: str) -> str:
     return " ".join(sorted(re.findall(r"\nmodule:name=([^,\s]{1,64})", info_text)))
 
 
+def parse_library_names(reply: object) -> str:
+    """Return the value of `LIBRARIES`, given the reply to `FUNCTION LIST`."""
+    libraries = map(_flat_list_to_dict, _as_list(reply))
+    return " ".join(sorted(str(each.get("library_name", ""))[:128] for each in libraries))
+
+
 def parse_settings(reply: object) -> dict[str, str]:
     """Parse the reply to `CONFIG GET`."""
     return {name: str(value)[:64] for name, value in _flat_list_to_dict(reply).items()}
@@ -259,9 +270,13 @@ def parse_client_call_count(field: str, stats: str) -> int:
     commands and for fields that don't describe a command.
     """
     name = field.removeprefix("cmdstat_")
-    if name == field or name.partition("|")[0] in HOUSEKEEPING:
+    if name == field or _is_housekeeping(name):
         return 0
     return parse_call_count(stats)
+
+
+def _is_housekeeping(command: str) -> bool:
+    return command in HOUSEKEEPING or command.partition("|")[0] in HOUSEKEEPING
 
 
 def parse_call_count(command_stats: str) -> int:
@@ -281,7 +296,7 @@ def count_denied_commands(info: InfoFields) -> int:
     for name, value in info.items():
         if name.startswith("errorstat_") and name != "errorstat_NOPERM":
             others += int_or_zero(value.removeprefix("count="))
-        elif name.startswith("cmdstat_") and name[8:].partition("|")[0] not in HOUSEKEEPING:
+        elif name.startswith("cmdstat_") and not _is_housekeeping(name[8:]):
             rejected += int_or_zero(value.partition("rejected_calls=")[2].partition(",")[0])
     return max(0, min(denied, rejected - others))
 

@@ -7,21 +7,32 @@ also the functions. A single poll can't show whether a master should have them, 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
+from typing import Final, Literal, NamedTuple
 
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.view.format import joined, with_verb
 from cluster.values.observer.findings import Finding
-from masterless.adapters.redis.replies import MODULES, InfoFields, int_or_zero
+from masterless.adapters.redis.replies import (
+    LIBRARIES,
+    LIBRARY_COUNT,
+    MODULES,
+    InfoFields,
+    int_or_zero,
+)
 from masterless.adapters.redis.slots import LASTS_US, PollResult
 
 EXTENSION_MISSING: Final = "extension-missing"
-_LIBRARIES: Final = "number_of_libraries"
 
-ExtensionCounts = dict[str, int]
-"""The number of function libraries under the key `_LIBRARIES`, and 1 for the name of each module."""
+
+class _Extension(NamedTuple):
+    kind: Literal["module", "library", "any-library"]
+    name: str = ""
+
+
+ExtensionCounts = dict[_Extension, int]
+"""The number of function libraries under "any-library", and 1 for each module and named library."""
 
 
 class ExtensionTracker:
@@ -42,13 +53,16 @@ class ExtensionTracker:
             most = _highest(most, current[id_])
         is_complete = masters <= current.keys()
         self._expected = {id_: self._expected[id_] for id_ in self._expected.keys() & poll.lines}
-        lost: list[tuple[str, str]] = []
+        has_names = all(LIBRARIES in poll.info_of(id_) for id_ in masters & current.keys())
+        ignored_kind = "any-library" if has_names else "library"
+        lost: list[tuple[_Extension, str]] = []
         for id_, counts in current.items():
             expected = _highest(self._expected.get(id_, {}), counts)
             kept = {name: min(count, most.get(name, 0)) for name, count in expected.items()}
             self._expected[id_] = kept if is_complete else expected
             if id_ in masters:
-                lost += [(name, id_) for name in kept if counts.get(name, 0) < kept[name]]
+                missing = (each for each in kept if counts.get(each, 0) < kept[each])
+                lost += [(each, id_) for each in missing if each.kind != ignored_kind]
         for number, (name, ids) in enumerate(group_pairs(sorted(lost)).items()):
             # An operator who removes an extension reaches the masters one after another.
             yield CandidateFinding(
@@ -57,21 +71,25 @@ class ExtensionTracker:
 
 
 def _count_extensions(info: InfoFields) -> ExtensionCounts:
-    modules = dict.fromkeys(info.get(MODULES, "").split(), 1)
-    return modules | {_LIBRARIES: int_or_zero(info.get(_LIBRARIES, ""))}
+    modules = {_Extension("module", name): 1 for name in info.get(MODULES, "").split()}
+    libraries = {_Extension("library", name): 1 for name in info.get(LIBRARIES, "").split()}
+    count = int_or_zero(info.get(LIBRARY_COUNT, ""))
+    return modules | libraries | {_Extension("any-library"): count}
 
 
 def _highest(one: ExtensionCounts, other: ExtensionCounts) -> ExtensionCounts:
     return {name: max(one.get(name, 0), other.get(name, 0)) for name in one | other}
 
 
-def _missing_finding(poll: PollResult, extension: str, ids: list[str]) -> Finding:
+def _missing_finding(poll: PollResult, extension: _Extension, ids: list[str]) -> Finding:
     names = poll.names_of(ids)
-    commands, subject = f"The commands of {extension}", f"the module {extension}"
+    commands, subject = f"The commands of {extension.name}", f"the module {extension.name}"
     step = f"run MODULE LOAD on {joined(names)}, and add loadmodule to the configuration file"
-    if extension == _LIBRARIES:
+    if extension.kind != "module":
         commands, subject = "Some calls of FCALL", "a function library"
         step = f"compare FUNCTION LIST on the masters, and run FUNCTION LOAD on {joined(names)}"
+    if extension.kind == "library":
+        subject = f"the function library {extension.name}"
     short = f"{with_verb(names, 'has', 'have')} lost {subject}"
     return Finding(
         "queries-refused",

@@ -40,7 +40,7 @@ KEPT = re.compile(
     r"|connected_slaves|db\d+|errorstat_[A-Z]+|loading|master_(?:host|port|link_\w+)|master_sync_\w+|maxmemory"
     r"|evicted_keys|mem_clients_\w+|mem_cluster_slot_\w+|valkey_version"
     r"|maxmemory_policy|mem_not_counted_for_evict|min_slaves_good_slaves|paused_\w+|rdb_changes_since_last_save|rdb_last_bgsave_status|rdb_last_load_keys_loaded|rdb_saves|redis_version"
-    r"|rdb_last_load_keys_expired|rdb_\w+_bgsave_time_sec|slave\d+|sync_full|(?:master|slave)_repl_offset"
+    r"|rdb_last_load_keys_expired|rdb_\w+_bgsave_time_sec|slave\d+|sync_full|sync_partial_err|master_replid2?|(?:master|slave)_repl_offset"
     r"|role|run_id|second_repl_offset|total_net_input_bytes|total_net_repl_\w+|uptime_in_seconds|used_memory(?:_overhead)?):"
 )
 """Matches the `INFO` fields that a recording keeps."""
@@ -51,6 +51,8 @@ class Answers(Struct):
     info: dict[str, str] = field(default_factory=dict[str, str])
     clients: list[str] = field(default_factory=list[str])
     dry_run: str = "OK"
+    libraries: list[str] | None = None
+    """The names of the function libraries, or None if the user may not list them."""
     cluster_settings: dict[str, str] = field(default_factory=dict[str, str])
 
 
@@ -162,6 +164,8 @@ class Recorded:
                 return ["min-replicas-to-write", self.wanted]
             case "CONFIG GET cluster-*":
                 return [word for pair in node.cluster_settings.items() for word in pair]
+            case "FUNCTION LIST" if node.libraries is not None:
+                return [["library_name", name, "engine", "LUA"] for name in node.libraries]
             case "CLIENT LIST TYPE normal" | "CLIENT LIST TYPE replica":
                 return "\n".join(node.clients)
             case _ if (name := asked.removeprefix("CONFIG GET ")) in self.settings:

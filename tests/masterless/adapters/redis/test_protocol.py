@@ -112,9 +112,8 @@ class Scripted:
             await writer.drain()
 
     def _answer(self, words: list[str]) -> bytes:
-        order = (
-            " ".join(words[:2]) if words[0] in ("CLUSTER", "CLIENT", "CONFIG", "ACL") else words[0]
-        )
+        has_subcommand = words[0] in ("CLUSTER", "CLIENT", "CONFIG", "ACL", "FUNCTION")
+        order = " ".join(words[:2]) if has_subcommand else words[0]
         self.orders.append(order)
         if order in self.lists:
             return resp(self.lists[order])
@@ -140,7 +139,7 @@ async def test_only_allowed_commands_are_sent() -> None:
     doubted = f"{B} 127.0.0.1:1@2 slave,fail? {A} 1 1 1 connected\n"
     async with Scripted(OWN + doubted) as server:
         server.info += "\r\nrole:master\r\nblocked_clients:1\r\ncmdstat_client|pause:calls=1"
-        server.info += "\r\nmin_slaves_good_slaves:1"
+        server.info += "\r\nmin_slaves_good_slaves:1\r\nnumber_of_libraries:1"
         source = ExternalClusterSource(f"redis://user:word@127.0.0.1:{server.port}")
         for _ in range(3):
             await source.poll_once()

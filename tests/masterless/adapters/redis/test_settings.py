@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from masterless.adapters.redis.replies import parse_module_names
+from masterless.adapters.redis.replies import count_denied_commands, parse_module_names
 from tests.masterless.adapters.redis.recorded import Recorded
 
 pytestmark = pytest.mark.slow
@@ -73,6 +73,29 @@ async def test_extension_that_all_nodes_drop_is_forgotten(cluster, field, presen
     assert await findings(cluster) == []
     cluster.answers[MASTER].info[field] = present
     assert "extension-missing" not in dict(await findings(cluster))
+
+
+async def test_another_library_does_not_replace_a_lost_one(cluster) -> None:
+    def load(address: str, *names: str) -> None:
+        cluster.answers[address].libraries = [*names]
+        cluster.answers[address].info["number_of_libraries"] = str(len(names))
+        cluster.answers[address].info["cmdstat_function|load"] = f"calls={cluster.at}"
+
+    for address in cluster.answers:
+        load(address, "orders")
+    assert await findings(cluster) == []
+    load(MASTER, "unrelated")
+    assert await findings(cluster) == MISSING
+    assert "orders" in cluster.view.adapter_findings[0].cause
+    load(MASTER, "orders", "unrelated")
+    assert await findings(cluster) == []
+    load(MASTER, "orders")
+    assert await findings(cluster) == []
+
+
+def test_denied_function_list_is_not_a_denied_client() -> None:
+    info = {"errorstat_NOPERM": "count=2", "cmdstat_function|list": "calls=0,rejected_calls=2"}
+    assert count_denied_commands(info) == 0
 
 
 def test_every_module_is_read() -> None:
