@@ -251,6 +251,7 @@ ORDER: Final = (
     "nodes-serve/tolerant",
     "nodes-serve",
     "began-empty",
+    "failover-unverified",
     "node-silent",
     "contact-unstable",
     "node-slow",

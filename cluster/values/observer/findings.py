@@ -33,7 +33,7 @@ NoticeCode = Literal[
     "leader-changed", "not-started", "versions-differ", "slots-moving", "not-connected", "was-connected",
     "out-of-reach", "began-empty", "owns-nothing", "uneven-ownership", "route-needed",
     "route-uncertain", "setup-incomplete", "address-differs", "pod-terminating", "pod-pending",
-    "version-untested",
+    "version-untested", "failover-unverified",
 ]  # fmt: skip
 """Codes of informational findings that adapters report. Scripts depend on them."""
 FindingCode = str

@@ -9,6 +9,7 @@ from masterless.adapters.redis import outsiders, reachability, redirects, settin
 from masterless.adapters.redis.health import (
     data_loss,
     extensions,
+    failovers,
     loss_tracker,
     membership,
     migrations,
@@ -34,6 +35,7 @@ DIAGNOSES: Final = DiagnosisTable(
             *resync.DIAGNOSES,
             *data_loss.DIAGNOSES,
             *loss_tracker.DIAGNOSES,
+            *failovers.DIAGNOSES,
             *migrations.DIAGNOSES,
             *redirects.DIAGNOSES,
             *reconnects.DIAGNOSES,

@@ -34,7 +34,7 @@ def skipped_checks(
         for subject, reason in _unavailable_checks(server):
             gaps.setdefault(SkippedCheck(subject, reason, is_lasting=True), []).append(name)
     for finding in findings:
-        if finding.code == "began-empty":
+        if (finding.code, finding.subcode) == ("began-empty", "all-masters"):
             gaps[SkippedCheck("data loss", "all masters restarted without data")] = []
         if finding.subcode == "not-in-cluster":  # Clients that use its address aren't served.
             subject = "requests to every listed address"

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from math import exp, log
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -19,6 +20,7 @@ from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import counted, format_bytes, joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
+from masterless.adapters.redis.elections import is_link_up
 from masterless.adapters.redis.replies import (
     InfoFields,
     int_or_zero,
@@ -26,8 +28,10 @@ from masterless.adapters.redis.replies import (
     merge_slot_ranges,
     parse_call_count,
 )
-from masterless.adapters.redis.slots import FEW_KEYS, PollResult, format_slots_with_verb
+from masterless.adapters.redis.slots import FEW_KEYS, PollResult, format_slots_with_verb, slots_text
 
+LOSS_REPORTED_US: Final = 3_600_000_000
+"""How long a loss of keys is reported, unless the keys return."""
 YOUNG_S: Final = 3_600
 """Only a process that is younger than this is reported as having restarted without its keys."""
 KEYS_PER_HASH_TAG: Final = 100
@@ -68,6 +72,8 @@ class KeyLoss(NamedTuple):
     """The former master that had the keys, or an empty string if this node restarted without its
     own keys.
     """
+    last_holder: str = ""
+    """The replica that still had the keys after the loss, or an empty string."""
 
 
 class MissingKeys(NamedTuple):
@@ -85,7 +91,14 @@ class MissingKeys(NamedTuple):
     """How long the condition must last before it is reported."""
 
 
-RecoverableAndLost = tuple[list[MissingKeys], list[CandidateFinding]]
+class EmptyMasters(NamedTuple):
+    """The masters that started without data, by the strength of the evidence for a loss."""
+
+    recoverable: list[MissingKeys]
+    """The masters whose replicas still have the keys."""
+    lost: list[CandidateFinding]
+    uncertain: list[CandidateFinding]
+    """The notices about masters that might have had no keys to lose."""
 
 
 def parse_key_count(info: InfoFields, now: TimeUs) -> KeyCount | None:
@@ -120,7 +133,7 @@ def adjust_count_for_expiry(before: KeyCount, info: InfoFields, now: TimeUs) -> 
     return before
 
 
-class _Promotion(NamedTuple):
+class Promotion(NamedTuple):
     """The position in its master's replication stream at which a replica was promoted."""
 
     is_unknown: bool
@@ -139,48 +152,52 @@ class _Promotion(NamedTuple):
         return 0 if self.is_unknown or might_be_pings or gap < UNSENT_BYTES else gap
 
 
-def _parse_promotion(info: InfoFields) -> _Promotion:
+def parse_promotion(info: InfoFields) -> Promotion:
     """Read a promotion from `INFO`. An append-only file restores the keys but not the offset, so an
     offset of 0 proves nothing about a process that has never synced.
     """
     offset = int_or_zero(info.get("second_repl_offset", "")) - 1
     has_synced = info.get("total_net_repl_input_bytes") != "0"
-    return _Promotion(offset < (0 if has_synced else 1), offset, has_synced)
+    return Promotion(offset < (0 if has_synced else 1), offset, has_synced)
 
 
 def check_unreplicated_writes(
-    poll: PollResult, already_reported: Iterable[str]
+    poll: PollResult, already_reported: Iterable[str], last_offsets: Mapping[str, int]
 ) -> Iterator[CandidateFinding]:
     """Report writes that dead masters had not replicated. These writes now exist only in the dead
     masters' files.
 
     If the failovers weren't observed, old and new masters are paired in the order of their
     replication offsets. That gives the smallest possible loss, so the finding never overstates it.
-    A dead master's offset is the last one seen before it died.
+    A dead master's offset is the last one that its peers saw, or that a poll read (`last_offsets`).
     """
     successors = {old: new for old, new in poll.successors.items() if old not in already_reported}
     observed = [old for old, new in successors.items() if poll.former_masters.get(new) == old]
     guessed = [old for old in successors if old not in observed]
-    missing = {old: _least_missing_bytes(poll, {old: successors[old]}) for old in observed}
+    missing = {
+        old: _least_missing_bytes(poll, {old: successors[old]}, last_offsets) for old in observed
+    }
     for masters in poll.separate_shards(old for old in observed if missing[old]):
         pairs = {old: successors[old] for old in masters}
         size = sum(missing[old] for old in masters)
         yield _unreplicated_writes_finding(poll, pairs, size, is_attributed=True)
     pairs = {old: successors[old] for old in guessed}
-    if size := _least_missing_bytes(poll, pairs):
+    if size := _least_missing_bytes(poll, pairs, {}):
         yield _unreplicated_writes_finding(poll, pairs, size, is_attributed=len(pairs) == 1)
 
 
-def _least_missing_bytes(poll: PollResult, successors: Mapping[str, str]) -> int:
+def _least_missing_bytes(
+    poll: PollResult, successors: Mapping[str, str], last_offsets: Mapping[str, int]
+) -> int:
     """Return the bytes that the new masters lack in total, however they pair with the old ones."""
     if not poll.answers.keys() >= {*successors.values()}:
         return 0
-    sent = (
-        max((a.offsets[old].offset for a in poll.answers.values() if old in a.offsets), default=0)
-        for old in successors
-    )
-    promotions = sorted(_parse_promotion(poll.info_of(id_)) for id_ in successors.values())
-    return sum(map(_Promotion.missing_bytes, promotions, sorted(sent)))
+    sent: list[int] = []
+    for old in successors:
+        reported = (a.offsets[old].offset for a in poll.answers.values() if old in a.offsets)
+        sent.append(max([last_offsets.get(old, 0), *reported]))
+    promotions = sorted(parse_promotion(poll.info_of(id_)) for id_ in successors.values())
+    return sum(map(Promotion.missing_bytes, promotions, sorted(sent)))
 
 
 def _unreplicated_writes_finding(
@@ -269,13 +286,16 @@ def check_lost_keys(
 
 
 def find_empty_master_losses(
-    poll: PollResult, keys: Mapping[str, KeyCount], already_reported: Iterable[str]
-) -> RecoverableAndLost:
+    poll: PollResult,
+    keys: Mapping[str, KeyCount],
+    already_reported: Iterable[str],
+    observed_restarts: Collection[str],
+) -> EmptyMasters:
     """Find masters that started without data and have far fewer keys than their peers.
 
-    This detects a loss that happened before polling began. The first result lists the masters whose
-    replicas still have the keys. If no other master has keys to compare with, the bytes that
-    replicas received earlier are the evidence.
+    This detects a loss that happened before polling began. If no other master has keys to compare
+    with, the bytes that replicas received earlier are the evidence. The keys of the masters in
+    `observed_restarts` were counted before they restarted, so weak evidence doesn't apply to them.
     """
     first = min((keys[id_].started_at for id_ in poll.answers if id_ in keys), default=0)
     counts = {
@@ -297,23 +317,39 @@ def find_empty_master_losses(
     savable: list[MissingKeys] = []
     compared: dict[str, float] = {}
     copied: dict[str, int] = {}
+    uncertain: list[str] = []
     for id_ in sorted(empty.difference(already_reported), key=lambda m: (keys[m].started_at, m)):
         count, slots = counts[id_]
         before = keys[id_].started_at - LATER_S * 1_000_000
         refilled = {item for item in empty - compared.keys() if keys[item].started_at < before}
-        others = [counts[item][0] / counts[item][1] for item in full | refilled]
+        peers = [counts[item] for item in full | refilled]
+        others = [peer_keys / peer_slots for peer_keys, peer_slots in peers]
         # If masters started together and there are few keys, one master can have all of them by
         # chance.
         enough = 1 if id_ in later or uneven else 2
         least = min(others) * slots if len(others) >= enough else 0.0
         replica, replica_keys = fullest_replica(poll, keys, id_)
-        if max(least, replica_keys) < FEW_KEYS:
-            if id_ in later and (sent := _bytes_replicated_before_restart(poll, id_)):
-                copied[id_] = sent
-        elif replica_keys > 2 * count:
+        has_lost_stream = id_ not in observed_restarts and _has_lost_replication_stream(
+            poll.info_of(id_), started_later=id_ in later
+        )
+        # One hash tag on each peer can explain a smaller difference, unless there is more evidence.
+        has_many_keys = max(least, replica_keys) >= KEYS_PER_HASH_TAG
+        awaits_sync = has_lost_stream and not is_link_up(poll.info_of(replica))
+        is_unlikely = has_lost_stream and (
+            _chance_of_so_few_keys(count, slots, peers) < SIGNIFICANCE_LEVEL
+        )
+        if replica_keys > 2 * count and (has_many_keys or awaits_sync):
             savable.append(_keys_only_on_replica(poll, id_, keys[id_], replica, replica_keys))
-        elif 2 * count < least:
+        elif 2 * count < least and (has_many_keys or is_unlikely):
             compared[id_] = least
+        elif (
+            not has_many_keys
+            and id_ in later
+            and (sent := _bytes_replicated_before_restart(poll, id_))
+        ):
+            copied[id_] = sent
+        elif has_lost_stream:
+            uncertain.append(id_)
     lost: list[CandidateFinding] = []
     for ids in poll.separate_shards(compared):
         about = float(f"{max(compared[id_] for id_ in ids):.1g}")
@@ -323,7 +359,57 @@ def find_empty_master_losses(
         size = format_bytes(sum(copied[id_] for id_ in ids))
         cause = f"replicas had received {size} before the restart"
         lost.append(_empty_restart_finding(poll, ids, keys, "replicas-had-copied", cause))
-    return savable, lost
+    notices = [_uncertain_loss_finding(poll, ids, keys) for ids in poll.separate_shards(uncertain)]
+    return EmptyMasters(savable, lost, notices)
+
+
+def _has_lost_replication_stream(info: InfoFields, *, started_later: bool) -> bool:
+    """Return whether a master restarted on its own, without the stream that it had been sending.
+
+    A promoted replica and a master that loaded a snapshot continue an earlier stream. Before Redis 7,
+    a master of a new cluster looks the same as a restarted one.
+    """
+    if info.get("second_repl_offset") != "-1" or "rdb_last_load_keys_loaded" not in info:
+        return False
+    if "cmdstat_cluster|meet" in info:  # The node has joined since it started.
+        return False
+    has_refused_partial_sync = int_or_zero(info.get("sync_partial_err", "")) > 0
+    return started_later or has_refused_partial_sync
+
+
+def _chance_of_so_few_keys(count: int, slots: int, peers: Sequence[tuple[int, int]]) -> float:
+    """Return the probability that uniformly hashed keys leave at most `count` keys in `slots` slots.
+
+    `peers` has the key count and the slot count of each other master. The result is the Chernoff bound
+    of the binomial distribution, which is exact for a count of 0.
+    """
+    peer_keys = sum(keys for keys, _ in peers)
+    total = count + peer_keys
+    expected = total * slots / (slots + sum(peer_slots for _, peer_slots in peers))
+    if count >= expected:
+        return 1.0
+    exponent = peer_keys * log((total - expected) / peer_keys)
+    if count:
+        exponent += count * log(expected / count)
+    return exp(exponent)
+
+
+def _uncertain_loss_finding(
+    poll: PollResult, ids: list[str], keys: Mapping[str, KeyCount]
+) -> CandidateFinding:
+    names = tuple(poll.names_of(ids))
+    finding = Finding(
+        "began-empty",
+        f"{joined(names)} recently restarted without data",
+        f"any earlier keys of {slots_text(poll.slots_of(ids))} are lost, and it is unknown whether "
+        "there were any",
+        names,
+        min(keys[id_].started_at for id_ in ids),
+        alarm=False,
+        short_cause="keys might be lost",
+        subcode="one-master",
+    )
+    return CandidateFinding(finding)
 
 
 def _keys_only_on_replica(
@@ -644,4 +730,10 @@ DIAGNOSES: Final = (
         "A master restarted without loading its snapshot.",
     ),
     Diagnosis("began-empty", ("all-masters",), "none", "All masters restarted without data."),
+    Diagnosis(
+        "began-empty",
+        ("one-master",),
+        "none",
+        "A master restarted without data, and the key counts don't show whether it had any before.",
+    ),
 )

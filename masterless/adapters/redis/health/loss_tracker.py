@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
 from msgspec.structs import replace
@@ -13,7 +13,9 @@ from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.view.format import counted
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
+from masterless.adapters.redis.elections import is_link_up
 from masterless.adapters.redis.health.data_loss import (
+    LOSS_REPORTED_US,
     KeyCount,
     KeyLoss,
     MissingKeys,
@@ -30,11 +32,9 @@ from masterless.adapters.redis.health.data_loss import (
     takeover_finding,
     with_file_copy_advice,
 )
+from masterless.adapters.redis.health.failovers import FailoverTracker
 from masterless.adapters.redis.replies import SlotRange
 from masterless.adapters.redis.slots import FEW_KEYS, LASTS_US, NodeReplies, PollResult
-
-LOSS_REPORTED_US: Final = 3_600_000_000
-"""How long a loss of keys is reported, unless the keys return."""
 
 
 class KeyLossTracker:
@@ -46,16 +46,23 @@ class KeyLossTracker:
         self._masters: dict[str, tuple[str, tuple[SlotRange, ...]]] = {}
         """The master of each replica, and that master's slots."""
         self._unreplicated = _UnreplicatedWriteTracker()
+        self._failovers = FailoverTracker()
+        self._observed_restarts: set[str] = set()
+        """IDs of the masters whose keys were counted before their last restart."""
+        self._inferred: set[NodeId] = set()
+        """The masters that the last poll reported for a restart which no poll had observed."""
 
-    def _track_restart(self, node: NodeReplies, now: TimeUs) -> None:
+    def _track_restart(self, node: NodeReplies, poll: PollResult) -> None:
         """Record a node's key count, and the keys that it lost if it has restarted."""
-        info, id_ = node.info, node.id
+        info, id_, now = node.info, node.id, poll.at
         keys = parse_key_count(info, now)
         if keys is not None:
             before = self._keys.get(id_)
             if before is not None and before.run_id == keys.run_id:
                 keys = keys._replace(started_at=before.started_at)
             if before is not None and before.run_id != keys.run_id and node.own_entry.slots:
+                if poll.name_of(id_) not in self._inferred:
+                    self._observed_restarts.add(id_)
                 before = adjust_count_for_expiry(before, info, now)
                 lost = before.persistent - keys.count
                 reported = self._losses.get(id_)
@@ -82,8 +89,15 @@ class KeyLossTracker:
 
     def check(self, poll: PollResult, first_poll_at: TimeUs) -> Iterator[CandidateFinding]:
         for answer in poll.answers.values():
-            self._track_restart(answer, poll.at)
+            self._track_restart(answer, poll)
             self._track_promotion(answer, poll)
+        self._failovers.update(poll)
+        losses = list(self._check_losses(poll, first_poll_at))
+        yield from losses
+        proven = {name for each in losses if each.finding.alarm for name in each.finding.nodes}
+        yield from self._failovers.check(poll, proven)
+
+    def _check_losses(self, poll: PollResult, first_poll_at: TimeUs) -> Iterator[CandidateFinding]:
         lacking: list[MissingKeys] = []
         for id_, loss in list(self._losses.items()):
             key_count = self._keys[id_].count
@@ -101,13 +115,21 @@ class KeyLossTracker:
             if 2 * (replica_keys - key_count) >= gone:
                 impact = f"{name} {event} without {counted(gone, 'key')}"
                 finding = takeover_finding(poll, impact, id_, replica, replica_keys, loss.at)
+                self._losses[id_] = loss._replace(last_holder=replica)
             else:
                 replica, finding = "", _loss_finding(poll, id_, loss)
+                if _has_dropped_keys(poll, loss.last_holder, id_):
+                    dropped = f"{poll.name_of(loss.last_holder)} has since dropped its copy"
+                    finding = replace(finding, cause=f"{finding.cause}, and {dropped}")
             # Wait until both nodes have been counted again.
             min_duration_us = LASTS_US // 2 if loss.former_master else 0
             lacking.append(MissingKeys(id_, gone, replica, finding, event, min_duration_us))
         lacking += find_stale_restart_losses(poll, self._keys, self._losses.keys())
-        without, emptied = find_empty_master_losses(poll, self._keys, self._losses.keys())
+        without, emptied, uncertain = find_empty_master_losses(
+            poll, self._keys, self._losses.keys(), self._observed_restarts
+        )
+        inferred = (*without, *emptied, *uncertain)
+        self._inferred = {name for each in inferred for name in each.finding.nodes}
         lacking += without
         # One finding names all replicas, because each needs a takeover within the same few seconds.
         yield from check_recoverable_keys(poll, [item for item in lacking if item.replica])
@@ -117,9 +139,21 @@ class KeyLossTracker:
             yield from check_lost_keys(poll, [lost[id_] for id_ in ids], remaining)
         yield from emptied
         former_masters = {loss.former_master for loss in self._losses.values()}
-        yield from self._unreplicated.check(poll, former_masters)
+        yield from self._unreplicated.check(
+            poll, former_masters, self._failovers.last_offsets(poll)
+        )
+        all_empty: list[CandidateFinding] = []
         if not (lacking or emptied):
-            yield from check_all_masters_empty(poll, self._keys, first_poll_at)
+            all_empty += check_all_masters_empty(poll, self._keys, first_poll_at)
+        yield from all_empty or uncertain
+
+
+def _has_dropped_keys(poll: PollResult, replica_id: str, master_id: str) -> bool:
+    """Return whether a replica that had the keys now follows the master that lacks them."""
+    replica = poll.answers.get(replica_id)
+    if replica is None or replica.own_entry.master != master_id:
+        return False
+    return is_link_up(replica.info)
 
 
 class _UnreplicatedWriteTracker:
@@ -132,9 +166,10 @@ class _UnreplicatedWriteTracker:
         """The reported losses, by their nodes."""
 
     def check(
-        self, poll: PollResult, already_reported: Collection[str]
+        self, poll: PollResult, already_reported: Collection[str], last_offsets: Mapping[str, int]
     ) -> Iterator[CandidateFinding]:
-        current = {c.finding.nodes: c for c in check_unreplicated_writes(poll, already_reported)}
+        candidates = check_unreplicated_writes(poll, already_reported, last_offsets)
+        current = {c.finding.nodes: c for c in candidates}
         yield from current.values()
         # These nodes have a current finding, or their lost keys are reported by count instead.
         reported = {*poll.names_of(already_reported)}.union(*current)
