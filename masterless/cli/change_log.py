@@ -18,7 +18,7 @@ from cluster.observe.view.format import Tone
 from cluster.observe.view.model import OBSERVER, ClusterView, EventLine
 from cluster.observe.wording.event_rows import MERGE_US, EventRow, merge_lines_of
 from cluster.values.members import MemberState, NodeId
-from cluster.values.observer.findings import Finding
+from cluster.values.observer.findings import POSSIBLE_LOSSES, Finding
 from masterless.cli.plain_log import ROUTINE_KINDS, AdviceLog, event_line, note_line
 from masterless.cli.text.status import (
     HARMLESS_DETAILS,
@@ -50,6 +50,7 @@ _PAST_EVENTS: Final = frozenset(
     {
         *("node-recovered", "false-alarm", "unstable/earlier", "nodes-agree/node-left"),
         *("leader-changed", "master-changed", "was-connected", "rooms-recovered"),
+        *POSSIBLE_LOSSES,
     }
 )
 """The rules of the notices about something that is over. Such a notice expires without any change

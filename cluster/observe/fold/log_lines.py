@@ -77,6 +77,7 @@ from cluster.observe.wording.event_log import (
 from cluster.observe.wording.finding_text import describe_finding
 from cluster.values.key_names import key_label
 from cluster.values.members import MemberState, NodeId, natural_sort_key
+from cluster.values.observer.findings import POSSIBLE_LOSSES
 from cluster.values.request_errors import error_class, operation_error
 
 MANY_HINTS: Final = 50
@@ -539,6 +540,7 @@ def describe_service_change(payload: ServiceObserved, _: Fact, before: ViewDraft
     resolved = [
         t for t in before.adapter_findings
         if (t.code, t.nodes) not in now and affected.isdisjoint(t.nodes)
+        and t.code not in POSSIBLE_LOSSES
     ]  # fmt: skip
     if traits_of(before.nodes).fixed_owners:  # The problem remains while an owner is down.
         resolved = [t for t in resolved if not _any_marked_dead(before, t.nodes)]

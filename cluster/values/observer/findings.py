@@ -36,6 +36,8 @@ NoticeCode = Literal[
     "version-untested", "failover-unverified",
 ]  # fmt: skip
 """Codes of informational findings that adapters report. Scripts depend on them."""
+POSSIBLE_LOSSES: Final[tuple[NoticeCode, ...]] = ("began-empty", "failover-unverified")
+"""Notices that data might be lost. Their expiry doesn't mean that the data has been found."""
 FindingCode = str
 """A code from `cluster.observe.health.order`. A recording from a later release can contain others."""
 

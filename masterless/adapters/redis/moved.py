@@ -36,18 +36,26 @@ def explain_moved_nodes(
     host, _, port = moved[0].responds_at.rpartition(":")
     meet = f"run CLUSTER MEET {host.strip('[]')} {port} on the other nodes"
     step, first_step, short_step = meet, meet, "run CLUSTER MEET"
+    further_steps: list[str] = []
     if _is_only_readable_node(servers):
         # CLUSTER MEET might delete the keys of a replica that hasn't been read.
         step = first_step = "run status with the current address of every node"
         short_step = "list every node's address"
     elif fuller := _replicas_with_more_keys(servers):
         first_step = short_step = f"copy the files of {joined(fuller, len(fuller))} first"
-        step = f"{first_step}, because a sync deletes the keys that a master lacks, and then {meet}"
+        step = f"{first_step}, because a sync deletes the keys that a master lacks"
+        further_steps.append(f"then {meet}")
+    other_steps = [f"if no address has changed, {each}" for each in alarm.steps[:1]]
+    steps = [
+        f"if the addresses have changed, {step}",
+        *further_steps,
+        *other_steps,
+        *alarm.steps[1:],
+    ]
     explained = replace(
-        alarm,
+        alarm.with_steps(steps),
         cause=f"{alarm.cause}; {describe_moves(moved)}",
         short_cause="addresses differ from the member list",
-        next_step=f"if the addresses have changed, {step}; otherwise, {alarm.next_step}",
         first_step=first_step,
         short_step=short_step,
     )

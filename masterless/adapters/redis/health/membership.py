@@ -52,13 +52,12 @@ def check_stale_entries(
             f"{name} is dead",
             "it has no slots, and some nodes have forgotten it or have never reached it",
             (name,),
-            next_step=f"to remove it, run CLUSTER FORGET {id_} on every node within one minute; "
-            "otherwise, start it",
             short_cause="it has no slots",
             short_step="CLUSTER FORGET it everywhere, or start it",
             subcode="stale-entry",
         )
-        yield CandidateFinding(finding)
+        forget = f"to remove it, run CLUSTER FORGET {id_} on every node within one minute"
+        yield CandidateFinding(finding.with_steps([forget, "otherwise, start it"]))
 
 
 DIAGNOSES: Final = (

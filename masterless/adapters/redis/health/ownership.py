@@ -179,11 +179,14 @@ def unmet_masters_finding(poll: PollResult) -> Finding:
         impact,
         f"{joined(names)} have slots, but have not all met",
         tuple(names),
-        next_step="open the cluster bus port (by default, the client port plus 10000) between the "
-        "nodes; then choose one master, and run CLUSTER MEET IP PORT with its address on the others",
         short_cause="the masters have not met",
         short_step="open the bus port, then CLUSTER MEET",
         subcode="masters-unmet",
+    ).with_steps(
+        [
+            "open the cluster bus port (by default, the client port plus 10000) between the nodes",
+            "then choose one master, and run CLUSTER MEET IP PORT with its address on the others",
+        ]
     )
 
 

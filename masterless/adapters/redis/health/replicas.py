@@ -87,8 +87,8 @@ def check_storage(poll: PollResult) -> Iterator[CandidateFinding]:
             if info.get(field, "ok") != "ok" and not is_reported and not is_unused:
                 finding = Finding(
                     "copies-missing", f"{name} cannot {action}", f"{field} is {info[field][:20]}", (name,),
-                    next_step=f"fix the error in its log, and then run {command}", subcode="disk-error",
-                )  # fmt: skip
+                    subcode="disk-error",
+                ).with_steps(["fix the error in its log", f"then run {command}"])  # fmt: skip
                 yield CandidateFinding(finding)
                 break
         if answer.own_entry.master and is_replica_paused(info):
