@@ -132,6 +132,7 @@ def _shift_times(payload: Payload, ahead_us: int) -> Payload:
                 other_secrets={peer: to_local_us(at) for peer, at in payload.other_secrets.items()},
                 links=payload.links and payload.links.earlier_by(ahead_us),
                 link_faults={kind: to_local_us(at) for kind, at in payload.link_faults.items()},
+                healed_faults={kind: to_local_us(at) for kind, at in payload.healed_faults.items()},
             )
         case PulseReported():
             return replace(

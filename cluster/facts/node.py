@@ -186,6 +186,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """Microseconds by which the system time has been set forward since the node started. The node's
     timestamps don't follow such a step. 0 for simulated nodes and earlier releases.
     """
+    healed_faults: dict[FaultKind, int] = {}
+    """Time at which each kind of injected link fault last ended. Empty for earlier releases."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):

@@ -377,6 +377,7 @@ class Node:
         else:
             self._report.link_faults.pop(event.kind, None)
         if event.healed:
+            self._report.healed_faults[event.kind] = self._out.now
             self._out.emit(FaultHealed(event.kind, self.name, event.peers))
         else:
             fact = FaultInjected(

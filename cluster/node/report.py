@@ -85,6 +85,7 @@ class NodeStatusReporter(Struct):
     disk_cause: str = ""
     """The short cause of `disk_error`, without advice."""
     link_faults: dict[FaultKind, int] = field(default_factory=dict[FaultKind, int])
+    healed_faults: dict[FaultKind, int] = field(default_factory=dict[FaultKind, int])
     restored_keys: int = 0
 
     def __post_init__(self) -> None:
@@ -192,6 +193,7 @@ class NodeStatusReporter(Struct):
             hints=sources.hints.counts_by_target(),
             faults=self.faults,
             link_faults=dict(self.link_faults),
+            healed_faults=dict(self.healed_faults),
             faults_allowed=self.config.faults_allowed,
             disk_error=self.disk_error,
             disk_full=self.disk_full,

@@ -23,6 +23,7 @@ from cluster.observe.state.nodes.stability import (
     involves,
     lapses_of,
     unstable_periods,
+    with_early_end,
 )
 from cluster.observe.view.format import counted
 from cluster.observe.view.model import ClusterView
@@ -101,7 +102,8 @@ class PeriodCollector:
             failed = self.failures.count_during(found)
             symptoms = [each for each in remaining if _is_symptom(found, each, lapses)]
             remaining = [each for each in remaining if each not in symptoms]
-            periods.append(UnstablePeriod(found, found.held_until <= now, failed, symptoms))
+            is_over = with_early_end(view, now, found).held_until <= now
+            periods.append(UnstablePeriod(found, is_over, failed, symptoms))
         return periods
 
 

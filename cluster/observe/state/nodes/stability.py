@@ -104,15 +104,18 @@ def recent_periods(view: ClusterView, now: int) -> tuple[Instability, ...]:
         known = [e for e in lapses_of(view.casebook.lives) if view.nodes.keys() >= set(e.nodes)]
         periods = unstable_periods(view, known)
         recent = (each for each in periods if each.last_at > now - MENTION_US)
-        return tuple(_ended_early(view, now, each) for each in recent)
+        return tuple(with_early_end(view, now, each) for each in recent)
 
     return _RESULTS.get(view, now, find)
 
 
-def _ended_early(view: ClusterView, now: int, period: Instability) -> Instability:
+def with_early_end(view: ClusterView, now: int, period: Instability) -> Instability:
     """End a period if all its nodes have left, or if its lapses stopped with an injected fault."""
     membership = member_agreement(view, now)
-    have_left = period.nodes and all(has_left(view.nodes[n], membership) for n in period.nodes)
+    present = [
+        n for n in period.nodes if n not in view.nodes or not has_left(view.nodes[n], membership)
+    ]
+    have_left = period.nodes and not present
     healed_at = last_heal_at(view, period.nodes or view.nodes)
     is_healed = period.kind not in ("crashes", "pauses") and period.last_at < healed_at + SLACK_US
     if have_left or is_healed:
