@@ -14,7 +14,9 @@ from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.member_views import (
+    IMPAIRING,
     ObservedCluster,
+    PeerStatus,
 )
 from cluster.analysis.incidents.model import (
     Incident,
@@ -81,9 +83,45 @@ def _is_false_positive(
     has_left = MemberState.LEFT in [opinion.state for opinion in views.values()]
     if has_left or _is_refuted_in_split(incident, incidents, cluster):
         return True
-    if is_reconnecting(incident, incidents, cluster):
+    if is_reconnecting(incident, incidents, cluster) or _predates_news_of_fault(incident, cluster):
         return True
     return is_suspected_only_by_failed_nodes(incident, incidents, failing, cluster)
+
+
+def is_due_to_poor_links(cluster: ObservedCluster, suspect: NodeId, opinion: PeerStatus) -> bool:
+    """Return whether a delay or a loss explains the accusation of a live member without a fault. It
+    must be at the accuser, or have just ended at either node, so that a probe was still in flight.
+    """
+    if not cluster.is_live(suspect) or cluster.fault_on(suspect):
+        return False
+    if _had_poor_links(cluster, opinion.accuser, cluster.at):
+        return True
+    if opinion.state is not MemberState.SUSPECT:
+        return False
+    ends = cluster.node(suspect), cluster.node(opinion.accuser)
+    return any(end.is_catching_up_after(kind, opinion.since) for end in ends for kind in IMPAIRING)
+
+
+def _had_poor_links(cluster: ObservedCluster, name: NodeId, at: TimeUs) -> bool:
+    """Return whether a node has a delay or a loss that had already begun at a time."""
+    fault = cluster.fault_on(name)
+    if fault is None or fault.subject != name:
+        return False
+    return fault.kind in IMPAIRING and fault.at <= at
+
+
+def _predates_news_of_fault(incident: Incident, cluster: ObservedCluster) -> bool:
+    """Return whether an incident opened only because a peer's snapshot with a suspicion arrived before
+    the snapshot with the delay or the loss that explains it.
+    """
+    name = incident.subject
+    if incident.fault or incident.stage("dead").began or not cluster.is_live(name):
+        return False
+    accusations = [o for o in cluster.status_by_observer(name).values() if o.reports_failure]
+    return bool(accusations) and all(
+        is_due_to_poor_links(cluster, name, each) or _had_poor_links(cluster, name, each.since)
+        for each in accusations
+    )
 
 
 def return_near(
