@@ -7,7 +7,7 @@ and a short form. "Peers" are the live observers other than the failed node.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -241,10 +241,10 @@ def node_failure_finding(view: ClusterView, now: int, incident: Incident) -> Fin
     return info_finding("node-failed", text, f"{name} {short}", subcode=subcode, nodes=[name])
 
 
-def suspicions_text(view: ClusterView, membership: MemberViews) -> str:
+def suspicions_text(view: ClusterView, suspicions: Mapping[NodeId, Sequence[NodeId]]) -> str:
     """Describe suspicions of running nodes, such as "n4 and n5 suspect n1; n1 considers n3 dead"."""
     subjects_by_accusers: dict[tuple[str, tuple[NodeId, ...]], list[NodeId]] = {}
-    for name, accusers in membership.suspicions.items():
+    for name, accusers in suspicions.items():
         dead = tuple(n for n in accusers if view.nodes[n].beliefs[name].state > MemberState.SUSPECT)
         suspecting = tuple(n for n in accusers if n not in dead)
         for verb, group in (("suspect", suspecting), ("consider", dead)):

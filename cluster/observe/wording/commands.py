@@ -18,6 +18,7 @@ from cluster.observe.view.model import ClusterView
 from cluster.observe.view.names import PROGRAM
 from cluster.observe.view.request_failures import observed_failures
 from cluster.observe.view.shell_words import shell_command
+from cluster.runtime.network.addresses import is_loopback
 from cluster.values.members import UNKNOWN_ADDRESS, NodeId
 
 PLACEHOLDER: Final = "ADDRESS"
@@ -71,6 +72,14 @@ def accept_loss_command(assessment: Assessment) -> str:
     return own_command("forget", "--accept-loss", "--at", majority_address(assessment))
 
 
+def heal_command(view: ClusterView, now: int) -> str | None:
+    """Return the command that ends all injected link faults, or None if no node reports one."""
+    for name in member_agreement(view, now).observers:
+        if view.nodes[name].active_faults:
+            return own_command("fault", "heal", "--everywhere", "--at", address_of(view, name))
+    return None
+
+
 def resume_command(view: ClusterView, names: Sequence[NodeId]) -> str:
     """Return the command that resumes paused nodes. It has their process IDs only if the user's `up`
     runs them, because any other node might be on another machine.
@@ -97,7 +106,11 @@ def gossip_ports_text(view: ClusterView, names: Sequence[NodeId]) -> str:
     return f"gossip port {ports[0]}" if ports else "the gossip port"
 
 
-def ping_command(view: ClusterView, name: NodeId, seconds: int) -> str:
-    """Return the command that tests the path to a node's host for some time."""
+def ping_command(view: ClusterView, name: NodeId, seconds: int) -> str | None:
+    """Return the command that tests the path to a node's host for some time, or None if the node has
+    a loopback address, which no other host can reach.
+    """
     host = view.nodes[name].gossip.rpartition(":")[0].strip("[]")
+    if is_loopback(host) or host == "localhost":
+        return None
     return _quoted_command("ping", "-c", str(seconds), operands=[host or "HOST"])

@@ -263,12 +263,21 @@ def compare_member_lists(
     accused = (nodes[name] for name in observers if subjects[name].accusers)
     cut_off |= {node.name for node in accused if node.engine_info and not node.engine_info.suspects}
     healed_at = last_heal_time(incident_log, now)
-    suspicions = suspicions_of_running_nodes(nodes, observers, subjects, now, healed_at)
+    suspicions = suspicions_of_running_nodes(
+        nodes, observers, subjects, now, healed_at, has_delay=_has_delay(incident_log.lives, now)
+    )
     columns = tuple(summarize_all_opinions(nodes, side) if len(side) > 1 else {} for side in groups)
     return MemberViews(
         observers, subjects, differing, sides, columns, cut_off, suspicions, groups, split,
         group_members=tuple(group_members),
     )  # fmt: skip
+
+
+def _has_delay(cluster: ObservedCluster, now: int) -> bool:
+    """Return whether an injected delay is active, or has only just ended."""
+    if any(fault.kind == "delay" for fault in cluster.faults):
+        return True
+    return any(node.is_catching_up_after("delay", now) for node in cluster.nodes.values())
 
 
 def _unread_members_of(
@@ -384,9 +393,14 @@ def suspicions_of_running_nodes(
     opinions: Mapping[NodeId, OpinionsAboutNode],
     now: int,
     healed_at: TimeUs,
+    *,
+    has_delay: bool,
 ) -> dict[NodeId, tuple[NodeId, ...]]:
     """Return a mapping from each suspected node to the peers that suspect it. Only masterless nodes
     that are in fact running are included.
+
+    The proof is a report from after the suspicion. A recent report is enough if a launcher sees the
+    process, or if a delay makes suspicions of running nodes normal.
     """
     accusers_by_node: dict[NodeId, tuple[NodeId, ...]] = {}
     for name in observers:
@@ -400,7 +414,8 @@ def suspicions_of_running_nodes(
             # The suspicions concern the previous process, and the new one has not joined yet.
             continue
         first_suspected_at = min(b.since for b in accusing.values())
-        is_running = node.process == "running" and node.reported_at >= now - RECENT_REPORT_US
+        is_recent = node.reported_at >= now - RECENT_REPORT_US
+        is_running = is_recent and (node.process == "running" or has_delay)
         if is_running or node.reported_at > first_suspected_at:
             version = (node.epoch, node.incarnation)
             accusers_by_node[name] = tuple(

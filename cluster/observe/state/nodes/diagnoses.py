@@ -8,6 +8,7 @@ from __future__ import annotations
 from statistics import median
 from typing import Final, Literal
 
+from cluster.analysis.incidents.member_views import CATCH_UP_US
 from cluster.config import MS, SECOND
 from cluster.observe.state.data.coverage import has_left, refuses_writes
 from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
@@ -43,8 +44,6 @@ SLOW_FACTOR: Final = 4
 """A delay is slow if it reaches both `SLOW_US` and this multiple of the peers' median. The
 comparison keeps a busy machine, which delays all nodes alike, from making every node slow.
 """
-CATCH_UP_US: Final = 3 * SECOND
-"""Microseconds after a delay for which a node can still have the work that the delay left."""
 RETURNED_EMPTY_US: Final = 3_600_000_000
 """Microseconds after its start for which a node counts as having returned without its data."""
 REPROBE_US: Final = 6 * SECOND
@@ -57,19 +56,55 @@ def diagnose_nodes(view: ClusterView, now: int) -> dict[NodeId, Diagnosis]:
     return _DIAGNOSES.get(view, now, lambda: _diagnose_nodes(view, now))
 
 
+def delayed_nodes(view: ClusterView) -> set[NodeId]:
+    """Return the nodes that have an injected delay, unless every node has one."""
+    lives = view.casebook.lives
+    if lives.injected_network_fault == "delay":
+        return set()
+    return {fault.subject for fault in lives.faults if fault.kind == "delay"}
+
+
 def slow_nodes(view: ClusterView, now: int) -> set[NodeId]:
     """Return the nodes that are measurably slower than their peers, or have or have just had a delay
     of their own.
     """
     slow = {name for name, each in diagnose_nodes(view, now).items() if each in SLOW}
     lives = view.casebook.lives
-    if lives.injected_network_fault != "delay":
-        slow.update(fault.subject for fault in lives.faults if fault.kind == "delay")
+    slow.update(delayed_nodes(view))
+    healed = {name for name, node in lives.nodes.items() if node.is_catching_up_after("delay", now)}
+    if not healed.issuperset(lives.live_nodes):
+        slow.update(healed)
     for incident in view.incidents:
         is_recent = not incident.ended or now - incident.ended < CATCH_UP_US
         if incident.fault == "delay" and not incident.is_network_wide and is_recent:
             slow.add(incident.subject)
     return slow
+
+
+def passing_suspects(view: ClusterView, now: int) -> set[NodeId]:
+    """Return the nodes that are suspected only because they or their accusers are slow.
+
+    Such a node refutes each suspicion. A node that has stopped reporting, or that any peer has
+    declared dead, is never among them.
+    """
+    membership = member_agreement(view, now)
+    slow = slow_nodes(view, now) if membership.suspicions else set()
+    if not slow:
+        return set()
+
+    def is_explained(name: NodeId, observer: NodeId) -> bool:
+        belief = view.nodes[observer].beliefs.get(name)
+        if belief is None or belief.epoch != view.nodes[name].epoch:
+            return False
+        if belief.state is MemberState.SUSPECT:
+            return not slow.isdisjoint((name, observer, belief.accuser))
+        return belief.state is MemberState.ALIVE
+
+    return {
+        name
+        for name in membership.suspicions
+        if all(is_explained(name, each) for each in membership.observers if each != name)
+    }
 
 
 def _diagnose_nodes(view: ClusterView, now: int) -> dict[NodeId, Diagnosis]:

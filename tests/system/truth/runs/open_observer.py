@@ -33,8 +33,9 @@ _ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = (
 class OpenObserver(LateObserver):
     """A simulated cluster, and the `view` of a dashboard that was opened before the first step."""
 
-    def __init__(self, schedule: Schedule) -> None:
+    def __init__(self, schedule: Schedule, *, delay_ms: int = _DELAY_MS) -> None:
         super().__init__(schedule._replace(steps=()))
+        self._delay_ms = delay_ms
         self._rules = {name: TransportFaults(Random(0)) for name in self.world.hosts}
         self._delivery, self._delivered = Delivery(self.world), len(self._facts)
         self.view = ClusterView()
@@ -116,7 +117,10 @@ class OpenObserver(LateObserver):
             self.send_rule(name, TransportFault("loss", fraction=0))
 
     def slow(self, name: NodeId) -> None:
-        self.send_rule(name, TransportFault("delay", delay_ms=_DELAY_MS))
+        self.send_rule(name, TransportFault("delay", delay_ms=self._delay_ms))
+
+    def end_delay(self, name: NodeId) -> None:
+        self.send_rule(name, TransportFault("delay", delay_ms=0))
 
     def heal(self, *names: NodeId) -> None:
         for name in names or self.world.hosts:
@@ -149,7 +153,7 @@ class OpenObserver(LateObserver):
                 if rules.loss_or_delay_by_peer("loss"):
                     network.set_link_loss(name, peer, _LOSS)
                 if rules.loss_or_delay_by_peer("delay"):
-                    network.set_link_delay(name, peer, _DELAY_MS * SECOND // 1_000)
+                    network.set_link_delay(name, peer, self._delay_ms * SECOND // 1_000)
 
 
 def draw_overlapping_faults(seed: int) -> Schedule:

@@ -17,7 +17,9 @@ from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.holds import held_timers
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.agreement import MemberViews, is_live
+from cluster.observe.state.nodes.diagnoses import delayed_nodes, passing_suspects, slow_nodes
 from cluster.observe.state.nodes.forgotten import find_forget_conflict
+from cluster.observe.state.nodes.stability import MARGIN_US, recent_periods
 from cluster.observe.state.system import LINKS_MISSING, is_inspected
 from cluster.observe.view.format import duration, joined, with_verb
 from cluster.observe.view.model import ClusterView, NodeView
@@ -44,9 +46,9 @@ def check_membership(assessment: Assessment) -> Iterator[Finding]:
         if assessment.is_calm:
             yield _agreement_finding(assessment)
         return
-    if not _members_differ(assessment):
+    names = _disagreeing_nodes(assessment)
+    if not names:
         return
-    names = tuple(name for name, disputed in membership.differing.items() if disputed)
     is_minority = 2 * len(names) < len(membership.observers)
     predicate = "with the majority about membership" if is_minority else "about membership"
     short = f"{with_verb(names, 'disagrees', 'disagree')} {predicate}"
@@ -62,11 +64,17 @@ def check_membership(assessment: Assessment) -> Iterator[Finding]:
         yield from _spreading_update_findings(assessment)
 
 
-def _members_differ(assessment: Assessment) -> bool:
-    """Return whether the member lists differ, although no split or missing link explains that."""
-    if assessment.membership.all_agree or assessment.membership.sides:
-        return False
-    return all(finding.code != LINKS_MISSING for finding in assessment.view.adapter_findings)
+def _disagreeing_nodes(assessment: Assessment) -> tuple[NodeId, ...]:
+    """Return the nodes whose member lists differ, although no split, missing link or slow node
+    explains that.
+    """
+    view, membership = assessment.view, assessment.membership
+    if membership.sides or any(finding.code == LINKS_MISSING for finding in view.adapter_findings):
+        return ()
+    passing = passing_suspects(view, assessment.now)
+    return tuple(
+        name for name, disputed in membership.differing.items() if not passing.issuperset(disputed)
+    )
 
 
 def _spreading_update_findings(assessment: Assessment) -> Iterator[Finding]:
@@ -170,6 +178,8 @@ def check_comparisons(assessment: Assessment) -> Iterator[Finding]:
             peer, belief = live.get(each.peer), node.beliefs.get(each.peer)
             if peer is None or belief is None or each.is_in_sync or belief.since < since:
                 continue
+            if _has_only_refuted(assessment, peer, belief.since):
+                continue
             if peer.incarnation or peer.returned_empty or 0 < peer.disk < peer.epoch:
                 unchecked[peer.name] = belief.since  # Otherwise, the peer has only joined.
     if names := sorted_nodes(unchecked):
@@ -178,6 +188,26 @@ def check_comparisons(assessment: Assessment) -> Iterator[Finding]:
         if "anti-entropy" in held_timers(assessment.view):
             text = f"The replicas of {joined(names)} haven't been checked yet"
         yield info_finding("replicas-unchecked", text, nodes=names)
+
+
+def _has_only_refuted(assessment: Assessment, peer: NodeView, at: int) -> bool:
+    """Return whether a member's apparent return at a time is its refutation of a suspicion that a slow
+    or unstable node caused. A delayed node itself returns only when its delay ends.
+    """
+    view, since = assessment.view, at - MARGIN_US
+    if peer.started_at > since:
+        return False
+    if peer.name in delayed_nodes(view):
+        return True
+    culprits = slow_nodes(view, assessment.now)
+    for period in recent_periods(view, assessment.now):
+        if period.kind == "node" and period.was_active_at(at):
+            culprits.update(period.nodes)
+    if not culprits or peer.name in culprits:
+        return False
+    witnesses = (node for name, node in view.casebook.lives.nodes.items() if name not in culprits)
+    lost = (probe for witness in witnesses for probe in witness.links.lost)
+    return not any(probe.target == peer.name and probe.heard_at > since for probe in lost)
 
 
 def first_start(nodes: Iterable[NodeView], default: int) -> int:
@@ -189,7 +219,7 @@ def check_rings(assessment: Assessment) -> Iterator[Finding]:
     """Report rings that differ, unless differing member lists explain them."""
     view, membership, ring = assessment.view, assessment.membership, assessment.ring
     count = len(ring_digests(view, membership))
-    if ring is None or count < 2 or _members_differ(assessment):
+    if ring is None or count < 2 or _disagreeing_nodes(assessment):
         return
     outdated = nodes_with_minority_ring(view, membership)
     if not outdated:
@@ -219,11 +249,12 @@ def nodes_with_minority_ring(view: ClusterView, membership: MemberViews) -> list
 
 
 def check_suspicions(assessment: Assessment) -> Iterator[Finding]:
-    """Report the running nodes that their peers suspect, unless a split explains that."""
-    view, membership = assessment.view, assessment.membership
-    accused = [name for name, accusers in membership.suspicions.items() if accusers]
+    """Report the running nodes that their peers suspect, unless a split or a slow node explains that."""
+    view, passing = assessment.view, passing_suspects(assessment.view, assessment.now)
+    suspicions = assessment.membership.suspicions
+    accused = {name: by for name, by in suspicions.items() if by and name not in passing}
     if accused and not assessment.is_split and view.sample is None:
-        yield info_finding("accusations", suspicions_text(view, membership), nodes=accused)
+        yield info_finding("accusations", suspicions_text(view, accused), nodes=accused)
 
 
 RULES: Final = (

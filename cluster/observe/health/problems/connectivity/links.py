@@ -6,15 +6,19 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Final
 
+from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.incidents import one_way_cuts_text
+from cluster.observe.health.problems.connectivity.splits import network_advice
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, info_finding, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.liveness import liveness
 from cluster.observe.state.sides import links_cut_both_ways, links_cut_one_way
+from cluster.observe.state.system import is_inspected
 from cluster.observe.view.format import duration, join_spaced, joined, with_verb
 from cluster.observe.view.model import LAB
+from cluster.observe.wording.commands import heal_command
 from cluster.observe.wording.event_log import fault_text
 from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
@@ -102,6 +106,15 @@ def _undetected_fault_findings(assessment: Assessment) -> Iterator[Finding]:
     yield info_finding("links-cut", text, short, subcode=fault.kind)
 
 
+def injected_fault_advice(case: Case) -> Iterator[AdviceStep]:
+    """Yield the step that ends the faults, unless `network_advice` has a step for their effect."""
+    view = case.assessment.view
+    if not case.findings or not is_inspected(view) or any(network_advice(case)):
+        return
+    if command := heal_command(view, case.assessment.now):
+        yield AdviceStep(f"To end the injected faults, run {command}.", (f"Run {command}.",))
+
+
 RULES: Final = (
     Rule(
         "links-cut",
@@ -125,5 +138,6 @@ RULES: Final = (
         dashboard="short",
         explains_suspicions=True,
         subcode_kinds={"loss": Symptom.PASSING_NEWS},
+        advice=(injected_fault_advice,),
     ),
 )

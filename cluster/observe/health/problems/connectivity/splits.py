@@ -34,11 +34,7 @@ from cluster.observe.view.format import (
     with_verb,
 )
 from cluster.observe.view.model import ClusterView
-from cluster.observe.wording.commands import (
-    address_of,
-    gossip_ports_text,
-    own_command,
-)
+from cluster.observe.wording.commands import gossip_ports_text, heal_command
 from cluster.observe.wording.external_systems import (
     JOIN_DATA,
     diverged_data_findings,
@@ -300,13 +296,11 @@ def _split_advice(
     view: ClusterView, now: int, cut_off: Sequence[NodeId], symptom: str
 ) -> AdviceStep:
     """Return the likely causes of a split that no check explains, each with a way to check it."""
-    for name in member_agreement(view, now).observers:
-        if view.nodes[name].active_faults:
-            command = own_command("fault", "heal", "--everywhere", "--at", address_of(view, name))
-            return AdviceStep(
-                f"{symptom}. Injected faults are the likely cause. To end them, run {command}.",
-                (f"To end the injected faults, run {command}.", f"Run {command}."),
-            )
+    if command := heal_command(view, now):
+        return AdviceStep(
+            f"{symptom}. Injected faults are the likely cause. To end them, run {command}.",
+            (f"To end the injected faults, run {command}.", f"Run {command}."),
+        )
     steady = [name for name in cut_off if not reports_stalls(view.nodes[name])]
     if not steady:
         longest = duration(max(view.nodes[name].recent.longest_lag_us for name in cut_off))

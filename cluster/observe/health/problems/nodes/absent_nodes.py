@@ -22,7 +22,7 @@ from cluster.observe.state.masters import fixed_master
 from cluster.observe.state.nodes.agreement import (
     member_agreement,
 )
-from cluster.observe.state.nodes.diagnoses import ABSENT, slow_nodes
+from cluster.observe.state.nodes.diagnoses import ABSENT, passing_suspects
 from cluster.observe.state.nodes.liveness import has_exited, liveness
 from cluster.observe.state.nodes.node_states import NodeState, node_state, node_states
 from cluster.observe.state.nodes.removal import will_be_removed
@@ -137,15 +137,15 @@ def unhealthy_nodes_by_state(view: ClusterView, now: int) -> dict[str, list[Node
     explained.update(nodes_with_failing_api(view, membership))
     # These nodes respond to polls, and only a connection between them is missing.
     explained |= nodes_reported_by_adapter(view, LINKS_MISSING).intersection(membership.observers)
+    passing = passing_suspects(view, now)
     by_state: dict[str, list[NodeId]] = {}
     for name, state in node_states(view, now).items():
         if state.word not in UNHEALTHY_STATES:
             continue
         if state.word in ("silent", "dead") and name in explained:
             continue
-        accusers = membership.suspicions.get(name)
-        if state.word == "suspect" and accusers and slow_nodes(view, now).issuperset(accusers):
-            continue  # A slow node misses the replies of healthy peers.
+        if state.word == "suspect" and not state.cut_off and name in passing:
+            continue
         by_state.setdefault("cut-off" if state.cut_off else state.word, []).append(name)
     return by_state
 

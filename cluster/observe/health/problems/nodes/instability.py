@@ -12,7 +12,7 @@ from typing import Final
 
 from cluster.config import SECOND
 from cluster.observe.health.advice_step import own_steps
-from cluster.observe.health.problems.nodes.slow_nodes import STALL_CAUSES
+from cluster.observe.health.problems.nodes.slow_nodes import LOOPBACK_STEP, STALL_CAUSES
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
@@ -128,6 +128,8 @@ def _next_step(view: ClusterView, kind: Kind, nodes: Sequence[NodeId]) -> str:
         return f"check the host of {names} for {STALL_CAUSES}"
     suspects = nodes or list(view.nodes)
     ping = ping_command(view, suspects[-1], GAP_US // SECOND)
+    if ping is None:
+        return LOOPBACK_STEP
     if kind == "network":
         return f"test the network between the hosts for packet loss and delay, as with {ping}"
     firewall = (

@@ -20,6 +20,7 @@ SLOW_COMMIT_US: Final = 250 * MS
 """Median duration from which commits are slow even if those of the peers are no faster."""
 _PINGS: Final = 10
 STALL_CAUSES: Final = "CPU load, a CPU limit or swapping"
+LOOPBACK_STEP: Final = f"check the nodes' host for {STALL_CAUSES}, and for firewall or `tc` rules on its loopback interface"
 _SYMPTOMS_AND_STEPS: Final = {
     "process": ("its timers are late by", f"check the host of {{}} for {STALL_CAUSES}"),
     "disk": ("a commit takes", "check the disk of {} for errors and for other load (`iostat -x`)"),
@@ -39,6 +40,9 @@ def check_slow_nodes(assessment: Assessment) -> Iterator[Finding]:
             continue  # `check_links` reports an injected delay.
         part = diagnosis.removeprefix("slow-")
         symptom, step = _SYMPTOMS_AND_STEPS[part]
+        ping = ping_command(view, name, _PINGS)
+        if part == "link" and ping is None:
+            step = LOOPBACK_STEP
         own, peers = map(duration, delays_us)
         impact, cause = (
             f"The {part} of {name} is slow",
@@ -50,7 +54,7 @@ def check_slow_nodes(assessment: Assessment) -> Iterator[Finding]:
             cause,
             (name,),
             alarm=False,
-            next_step=step.format(name, ping=ping_command(view, name, _PINGS)),
+            next_step=step.format(name, ping=ping),
             subcode=part,
             summary=f"{impact}: {cause}",
         )
