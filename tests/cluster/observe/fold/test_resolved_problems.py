@@ -28,3 +28,15 @@ def test_problem_of_a_paused_node_is_not_resolved(state, is_resolved):
     ]
     lines = [event.text for event in fold(view, facts).events]
     assert any(line.startswith("Resolved:") for line in lines) == is_resolved
+
+
+@pytest.mark.parametrize("code", ["began-empty", "failover-unverified"])
+def test_possible_loss_is_not_resolved_when_its_notice_expires(code):
+    observer = LateObserver(Schedule([], nodes=3))
+    notice = Finding(code, "Writes might be lost", nodes=("n2",), alarm=False)
+    facts = [
+        Fact(OBSERVER, 1, number, observer.now, observer.now, event, (), "inferred")
+        for number, event in enumerate([ServiceObserved((notice,), 0), ServiceObserved((), 0)], 1)
+    ]
+    lines = [event.text for event in fold(observer.dashboard(1), facts).events]
+    assert not any(line.startswith("Resolved:") for line in lines)

@@ -121,8 +121,6 @@ async def test_failover_after_a_crash_might_have_lost_writes(cluster) -> None:
     assert "3.1 s" in notice.impact
     assert notice.impact in seen.status.verdict
     assert await diagnoses(cluster, 301) == []
-    events = cluster.observations[-1].view.events
-    assert not [each for each in events if each.tone == "good" and notice.impact in each.text]
 
 
 async def test_failover_to_a_disconnected_replica_is_reported_for_longer(cluster) -> None:
