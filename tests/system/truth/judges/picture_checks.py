@@ -30,7 +30,8 @@ from tests.system.truth.runs.wiretap import WiretappedRun
 from tui.explain.active_faults import leading_link_episode
 from tui.explain.caption import explain_moment
 from tui.explain.caption.moment import Caption
-from tui.explain.chapters import current_chapter
+from tui.explain.chapter_story import chapter_story
+from tui.explain.chapters import current_chapter, past_chapters
 from tui.explain.followed import followed_copies
 from tui.explain.meaning import Meaning
 from tui.explain.pictured_story import PicturedStory, pictured_story
@@ -145,6 +146,9 @@ class PictureCheck:
     def _chapter_faults(self, scene: Scene, caption: Caption) -> Iterator[str]:
         """Judge a chapter's caption in every frame. Its arrows are those of the stages' pictures."""
         chapter = current_chapter(scene, 0)
+        if chapter is None or chapter_story(scene, chapter) is None:
+            # While a fault is active, its latest observed chapter stays.
+            chapter = [each for each in past_chapters(scene) if chapter_story(scene, each)][-1]
         began = chapter.due if chapter.kind == "return" else chapter.source.began
         judge = Judge(self.wiretap, began - SECOND, scene.now)
         for meaning in caption.meanings:
