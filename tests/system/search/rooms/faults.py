@@ -20,6 +20,7 @@ class RoomFaults(Operator):
         super().__init__(world, victims, is_reckless=False)
         self.use_rooms: Callable[[str, Random], None] = lambda _node, _rng: None
         """Callback that sends a request to each room through a node."""
+        self.has_corrupted_record = False
 
     def weights(self) -> dict[Fault, float]:
         omitted = [self.mistype_architecture, self.forget_running_nodes]
@@ -45,6 +46,10 @@ class RoomFaults(Operator):
         if not homes or target.node in homes:
             return target
         return target._replace(node=target.rng.choice(homes))
+
+    def corrupt_record(self, target: Target) -> Injection:
+        self.has_corrupted_record = True
+        return super().corrupt_record(target)
 
     def suspend_home(self, target: Target) -> Injection:
         return self.suspend(self._at_home(target))

@@ -132,7 +132,7 @@ class RoomHistory(History):
 
     def may_diverge(self, *, is_created_twice: bool) -> bool:
         """Return whether the manual lets a room stop with several states."""
-        if is_created_twice and self._has_any_drained:
+        if is_created_twice and (self._has_any_drained or self.faults.has_corrupted_record):
             return True
         has_broken_merge = self.reports.is_merge_broken and self.clients.kind == UserLedger.name
         return has_broken_merge or self.is_loss_reported()
