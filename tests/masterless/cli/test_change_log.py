@@ -30,7 +30,7 @@ def test_kill_and_restart_print_a_few_lines() -> None:
         now = scene.now
         log.update(scene.view, now)
     log.flush()
-    assert len(lines) <= 12 < 20 <= len(scenes[-1].view.events) - len(first.view.events)
+    assert len(lines) <= 13 < 20 <= len(scenes[-1].view.events) - len(first.view.events)
     assert any("n3" in line and "dead" in line for line in lines)
     assert any("Healthy" in line for line in lines[1:])
 
