@@ -165,13 +165,16 @@ def _check_replication_factors(
             continue
         worst = next((shortage for shortage in shortages if shortage.group is group), None)
         scope = f" in {worst.dc}" if worst and worst.dc else ""
+        steps = [
+            "add nodes, or correct the replication with ALTER KEYSPACE",
+            "if you change the replication, run nodetool repair --full afterwards",
+        ]
         yield Finding(
             "queries-refused" if worst else "replicas-reduced",
             f"{worst.level if worst else 'Consistency level ALL'} fails for {group.label}{scope}",
             f"the replication factor is {' and '.join(excess)}", alarm=worst is not None,
-            next_step="add nodes, or correct the replication with ALTER KEYSPACE and then run nodetool repair --full",
             short_step="add nodes, or run ALTER KEYSPACE", subcode="too-few-nodes", rings=group.names,
-        )  # fmt: skip
+        ).with_steps(steps)  # fmt: skip
 
 
 def _quorum_finding(state: ClusterState, outage: _Outage) -> Finding:
@@ -200,20 +203,23 @@ def _quorum_finding(state: ClusterState, outage: _Outage) -> Finding:
         impact += f", and {format_percent(lost)} of {group.names[0]} has no live replica"
     if any(shortage.group.is_system_auth for shortage in shortages):
         cause += f", so logins can {'fail' if group.is_system_auth else 'fail too'}"
-    first = step = _recovery_advice(state, names, coordinators)
+    first = _recovery_advice(state, names, coordinators)
+    steps = [first]
     fixable = [name for name in names if name in state.down or name in state.withdrawn]
     actions = {recovery_action_of(state, name) for name in names}
     if RECONNECT in actions:
-        step += f"; {LINK_CAUSES}"
+        steps.append(LINK_CAUSES)
     if START in actions or START_OR_RECONNECT in actions:
-        step += "; don't substitute an empty node, because a failed node might hold the only replica of some writes"
+        steps[0] += (
+            "; don't substitute an empty node, because a failed node might hold the only replica of some writes"
+        )
     return Finding(
         "queries-refused", impact, cause, names,
         must_start=tuple(n for n in stopped if recovery_action_of(state, n) in (START, RESTART)),
-        next_step=step + _gossip_status_advice(state, names), first_step=first, short=short, short_cause=brief,
+        first_step=first, short=short, short_cause=brief,
         subcode="no-local-quorum" if dc else "no-quorum", link="ring", rings=rings,
         short_step=_short_recovery_advice(state, fixable) if fixable else LINK_STEP,
-    )  # fmt: skip
+    ).with_steps([*steps, *_gossip_status_advice(state, names)])  # fmt: skip
 
 
 def _dead_owner_finding(
@@ -232,31 +238,32 @@ def _dead_owner_finding(
             impact = f"{format_percent(share)} of {group.label} has a replica down"
             rings = group.names
             break
-    first = step = _recovery_advice(state, dead)
+    first = _recovery_advice(state, dead)
+    steps = [first]
     can_be_lost = [n for n in dead if recovery_action_of(state, n) in (START, START_OR_RECONNECT)]
     if can_be_lost and not clients_fail and not state.peers_not_in_ring():
         name = can_be_lost[0]
-        step += (
-            f"; if {'its data' if len(dead) == 1 else f'the data of {name}'} is lost, start an "
-            f"empty node in the same rack with -Dcassandra.replace_address_first_boot={name}, "
-            "and then run nodetool repair --full on the new node"
-        )
-    step += _gossip_status_advice(state, dead)
+        steps += [
+            f"if {'its data' if len(dead) == 1 else f'the data of {name}'} is lost, start an "
+            f"empty node in the same rack with -Dcassandra.replace_address_first_boot={name}",
+            "after a replacement, run nodetool repair --full on the new node",
+        ]
+    steps += _gossip_status_advice(state, dead)
     return Finding(
-        "copies-missing", impact, cause, dead, next_step=step, first_step=first,
+        "copies-missing", impact, cause, dead, first_step=first,
         short_step=_short_recovery_advice(state, dead), short_cause=brief, subcode="dead-owner",
         link="ring", rings=rings,
-    )  # fmt: skip
+    ).with_steps(steps)  # fmt: skip
 
 
-def _gossip_status_advice(state: ClusterState, names: Collection[NodeId]) -> str:
+def _gossip_status_advice(state: ClusterState, names: Collection[NodeId]) -> list[str]:
     """Return the checks for the nodes whose gossip status has several causes."""
     statuses = {state.gossip_status_of(name) for name in names if name not in state.withdrawn}
     notes = {
         STOPPED: "a node also announces its shutdown after a disk error, so check its log and free space first",
         HIBERNATING: "if nodetool netstats shows no replacement there, check whether the node was started with -Dcassandra.join_ring=false",
     }  # fmt: skip
-    return "".join(f"; {note}" for status, note in notes.items() if status in statuses)
+    return [note for status, note in notes.items() if status in statuses]
 
 
 def _check_broken_links(state: ClusterState) -> Iterator[Finding]:
@@ -326,20 +333,24 @@ def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
     """Report owners that serve no clients, although no node considers them down."""
     if names := owners_with_poll_error(state, "refused"):
         verdicts = [r.verdicts[n] for r in state.reports.values() for n in names if n in r.verdicts]
-        cause = step = short_step = ""
+        cause = short_step = ""
+        steps: list[str] = []
         if any(v.advanced for v in verdicts) and not any(v.pending for v in verdicts):
             cause = "gossip continues, but the client port is closed"
-            step = short_step = f"run nodetool enablebinary on {joined(names, 2)}"
+            short_step = f"run nodetool enablebinary on {joined(names, 2)}"
+            steps = [
+                short_step,
+                "if the port is open there, check whether broadcast_rpc_address is wrong",
+            ]
             rows = [state.gossip[name] for name in names if name in state.gossip]
-            step += "; if the port is open there, check whether broadcast_rpc_address is wrong"
             started_s = max((row.generation or 0 for row in rows), default=0)
             if state.at - started_s * 1_000_000 < STARTUP_US:
                 short_step = f"wait until {with_verb(names, 'has', 'have')} started"
-                step = f"{short_step}; if the port stays closed, {step}"
+                steps = [short_step, f"if the port stays closed, {steps[0]}", *steps[1:]]
         finding = Finding(
             "member-away", f"Clients can't connect to {joined(names)}", cause, names,
-            next_step=step, short_step=short_step, subcode="client-port-closed",
-        )  # fmt: skip
+            short_step=short_step, subcode="client-port-closed",
+        ).with_steps(steps)  # fmt: skip
         yield CandidateFinding(finding)
     names = owners_with_poll_error(state, "timeout")
     if names and state.slow:

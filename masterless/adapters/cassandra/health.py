@@ -44,16 +44,20 @@ def _check_nodes_of_other_clusters(state: ClusterState) -> Iterator[Finding]:
     requests would then go to replicas that don't have the data.
     """
     for names in state.other_clusters:
+        steps = [
+            "check the listed addresses",
+            "compare cluster_name and the seeds in cassandra.yaml; don't only correct the seeds, "
+            "because the rings would merge without their data",
+            "to move a node, first export its data",
+            "after the export, empty the node's data directories",
+            "start the emptied node with seeds that don't include itself",
+        ]
         yield Finding(
             "unconnected", f"{with_verb(names, 'forms', 'form')} a separate cluster",
             f"it has no member in common with that of {joined(sort_nodes(state.members))}", names,
-            next_step="check the listed addresses, and compare cluster_name and the seeds in "
-            "cassandra.yaml; don't only correct the seeds, because the rings would merge without "
-            "their data; to move a node, export its data, empty its data directories, and start it "
-            "with seeds that don't include itself",
             short_cause="no member is in both", short_step="compare cluster_name and the seeds",
             subcode="separate-cluster",
-        )  # fmt: skip
+        ).with_steps(steps)  # fmt: skip
 
 
 def _check_system_auth_replicas(state: ClusterState) -> Iterator[Finding]:
@@ -77,19 +81,24 @@ def _check_token_maps(state: ClusterState) -> Iterator[Finding]:
     if others:
         listed = {node for name in others for node in state.reports[name].topology.owners}
         disputed = sort_nodes({node.name for node in listed.symmetric_difference(common)})
+        steps = [
+            "compare nodetool ring on the nodes",
+            *_restart_advice(state, others, "if the difference persists"),
+        ]
         yield Finding(
             "owners-disagree", "Requests can reach the wrong replicas",
             f"{with_verb(others, 'has', 'have')} other tokens for {joined(disputed)} than the other nodes",
             tuple(others), subcode="token-maps-differ", link="ring",
-            next_step=f"compare nodetool ring on the nodes; if the difference persists, {_restart_advice(state, others)}",
             short_step="compare nodetool ring on the nodes",
-        )  # fmt: skip
+        ).with_steps(steps)  # fmt: skip
 
 
-def _restart_advice(state: ClusterState, names: Sequence[NodeId]) -> str:
+def _restart_advice(state: ClusterState, names: Sequence[NodeId], condition: str) -> list[str]:
     step = f"run nodetool drain on {joined([*names])}, and restart "
     step += "it" if len(names) == 1 else "them, one node at a time"
-    return f"wait until all nodes are up, and then {step}" if any(state.views) else step
+    if any(state.views):
+        return [f"{condition}, wait until all nodes are up", f"{condition} after that, {step}"]
+    return [f"{condition}, {step}"]
 
 
 def _check_schema(state: ClusterState) -> Iterator[Finding]:
@@ -104,15 +113,15 @@ def _check_schema(state: ClusterState) -> Iterator[Finding]:
     cause = ", ".join(f"{with_verb(n, 'has', 'have')} schema {v[:8]}" for v, n in groups[:3])
     if any(state.views):
         short_step = "first bring all nodes up"
-        step = f"{short_step}; nodes that see each other exchange their schemas"
+        steps = [f"{short_step}; nodes that see each other exchange their schemas"]
     else:
         short_step = f"drain and restart {others[0]}"
-        step = f"if this persists, {_restart_advice(state, others)}"
+        steps = _restart_advice(state, others, "if this persists")
     yield Finding(
-        "views-differ", "Queries on changed tables can fail", cause, others, next_step=step,
+        "views-differ", "Queries on changed tables can fail", cause, others,
         short_cause="the nodes disagree about the schema", subcode="schema-differs",
         short_step=short_step,
-    )  # fmt: skip
+    ).with_steps(steps)  # fmt: skip
 
 
 def exceeded_hint_windows_us(state: ClusterState) -> dict[NodeId, int]:
@@ -158,9 +167,8 @@ def _check_hint_storage(state: ClusterState) -> Iterator[Finding]:
             "copies-missing" if down else "hints-waiting",
             f"{with_verb(names, 'stores', 'store')} no hints{scope}", "hinted handoff is disabled",
             tuple(names), alarm=bool(down), subcode="handoff-disabled",
-            next_step=f"{step}; {_repair_advice(state, down)}" if down else step,
             first_step=step, short_step=f"enable hints on {joined(names, 2)}",
-        )  # fmt: skip
+        ).with_steps([step, _repair_advice(state, down)] if down else [step])  # fmt: skip
 
 
 def _repair_advice(state: ClusterState, names: Sequence[NodeId]) -> str:
@@ -182,16 +190,16 @@ def _check_hint_backlog(state: ClusterState) -> Iterator[Finding]:
             short_step = f"bring {target} back"
             if state.replacement_of(target):
                 short_step = f"wait for the replacement of {target}"
-            step = f"{short_step}, and watch the disk space of {joined(holders)}"
+            steps = [short_step, f"watch the disk space of {joined(holders)}"]
         else:
             impact = f"Hints for {target} are not delivered yet"
             short_step = f"run nodetool resumehandoff on {joined(holders, 1)}"
-            step = f"if the number doesn't fall, run nodetool resumehandoff on {joined(holders)}"
+            steps = [f"if the number doesn't fall, run nodetool resumehandoff on {joined(holders)}"]
         yield Finding(
             "copies-missing", impact,
             f"{with_verb(holders, 'holds', 'hold')} {counted(files, 'hint file')}, the oldest for {duration(max(0, age_us))}",
-            (target, *holders), next_step=step, short_step=short_step, subcode="hints-pile-up",
-        )  # fmt: skip
+            (target, *holders), short_step=short_step, subcode="hints-pile-up",
+        ).with_steps(steps)  # fmt: skip
 
 
 def _check_ownership_balance(state: ClusterState) -> Iterator[Finding]:

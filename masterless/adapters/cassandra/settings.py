@@ -23,9 +23,10 @@ from masterless.adapters.equal_settings import SettingDifference, find_differenc
 
 SIMPLE_SNITCH: Final = "SimpleSnitch"
 """The snitch that ignores what its peers announce, and puts all nodes in one data centre and rack."""
-_SNITCH_STEP: Final = (
-    f"give all nodes the same {SNITCH}, one at a time, and then run nodetool repair --full on each; "
-    "a node refuses to start in another data centre or rack, so add such a node again as a new node"
+_SNITCH_STEPS: Final = (
+    f"give all nodes the same {SNITCH}, one at a time",
+    "run nodetool repair --full on each node",
+    "if a node's data centre or rack changes, add it again as a new node, because it refuses to start",
 )
 
 
@@ -60,12 +61,11 @@ def _check_snitches(state: ClusterState, difference: SettingDifference) -> Itera
             f"Requests for {misplaced[0].label} can reach the wrong replicas",
             f"{difference.describe()}, and {SIMPLE_SNITCH} ignores data centres and racks",
             difference.deviating_nodes,
-            next_step=_SNITCH_STEP,
             short_cause=f"{SNITCH} differs",
             short_step=f"give all nodes the same {SNITCH}",
             subcode="snitches-differ",
             rings=tuple(name for group in misplaced for name in group.names),
-        )
+        ).with_steps(_SNITCH_STEPS)
         return
     # Data centres at different providers can have different snitches for good.
     snitches_by_dc = group_pairs(
@@ -77,7 +77,7 @@ def _check_snitches(state: ClusterState, difference: SettingDifference) -> Itera
     for snitches in snitches_by_dc.values():
         settings: dict[NodeId, dict[str, str]] = {n: {SNITCH: each} for n, each in snitches}
         for local in find_differences(settings):
-            yield _notice("The nodes might disagree about locations", local, _SNITCH_STEP)
+            yield _notice("The nodes might disagree about locations", local, *_SNITCH_STEPS)
 
 
 def _depends_on_locations(state: ClusterState, group: KeyspaceGroup) -> bool:
@@ -87,18 +87,17 @@ def _depends_on_locations(state: ClusterState, group: KeyspaceGroup) -> bool:
     return [*map(set, simple.owners)] != [*map(set, group.layout.owners)]
 
 
-def _notice(impact: str, difference: SettingDifference, step: str) -> Finding:
+def _notice(impact: str, difference: SettingDifference, *steps: str) -> Finding:
     return Finding(
         "setup-incomplete",
         impact,
         difference.describe(),
         difference.deviating_nodes,
         alarm=False,
-        next_step=step,
         short_cause=f"{difference.name} differs",
         short_step=f"set the same {difference.name} on all nodes",
         subcode="settings-differ",
-    )
+    ).with_steps(steps)
 
 
 DIAGNOSES: Final = (

@@ -75,25 +75,29 @@ def _check_joins(state: ClusterState) -> Iterator[Finding]:
         idle_us = min((_stream_idle_us(state, row) for row in rows), default=state.at - started)
         step, short_step = _rejoin_advice(name), f"repeat the join of {name}"
         if name in state.down or name in vanished:
-            cause, step = f"{name} is down", f"resume or reconnect it, or {step}"
+            cause, step = f"{name} is down", f"resume or reconnect {name}, or {step}"
         elif not is_streaming and any(row.failed for row in rows):
             cause = "a stream failed"
         elif not is_streaming and sees_all_streams and idle_us > STALLED_US:
-            cause, step = "no node is streaming to it", f"if its log shows a failed stream, {step}"
+            cause, step = (
+                "no node is streaming to it",
+                f"if the log of {name} shows a failed stream, {step}",
+            )
         else:
             cause = ""
+        steps = [step]
         # A join fails while an owner is down, unless the join replaces that owner.
         owners = state.down.intersection(state.owners)
         if missing := sort_nodes(
             [owner for owner in owners if state.replacement_of(owner) != name]
         ):
             short_step = f"bring {joined(missing)} back"
-            step = f"{short_step}; then {step}"
+            steps.insert(0, short_step)
         if cause:
             yield Finding(
-                "move-stuck", f"The join of {name} is stuck", cause, (name,), next_step=step,
+                "move-stuck", f"The join of {name} is stuck", cause, (name,),
                 short_step=short_step, subcode="join-stuck",
-            )  # fmt: skip
+            ).with_steps(steps)  # fmt: skip
         else:
             yield Finding(
                 "slots-moving",
@@ -130,8 +134,8 @@ def _check_stalled_streams(state: ClusterState) -> Iterator[Finding]:
         finding = Finding(
             "move-stuck", f"The {operation_name(row)} stream of {joined(nodes)} is stuck",
             f"it has {progress} for {duration(_stream_idle_us(state, row))}", nodes,
-            next_step=f"{first}; as a last resort, {last_resort}", short_step=first, subcode="stream-stuck",
-        )  # fmt: skip
+            short_step=first, subcode="stream-stuck",
+        ).with_steps([first, f"as a last resort, {last_resort}"])  # fmt: skip
         # One dead end explains the whole stream.
         yield without_second_cause(finding, nodes if state.down.intersection(nodes) else ())
 

@@ -37,12 +37,13 @@ OldAndNewName = tuple[NodeId, NodeId]
 class RepairStep(NamedTuple):
     """An action for the operator."""
 
-    text: str
+    actions: Sequence[str]
+    """The parts of the step, in the order in which to take them."""
     short: str
     subcodes: tuple[str, ...]
     """The subcodes of the findings that the action resolves."""
     medium: str = ""
-    """A form of `text` that is longer than `short`, or an empty string."""
+    """A form of `actions` that is longer than `short`, or an empty string."""
     nodes: tuple[NodeId, ...] = ()
     """The absent nodes that the action brings back."""
 
@@ -84,7 +85,7 @@ def replace_repair_advice(findings: Sequence[Finding], step: RepairStep | None) 
         own = [finding for finding in resolved if not {*finding.nodes}.isdisjoint(step.nodes)]
         chosen = next(iter(own or resolved or alarms), None)
         advised = chosen and replace(
-            chosen, next_step=step.text, first_step=step.medium, short_step=step.short
+            chosen.with_steps(step.actions), first_step=step.medium, short_step=step.short
         )
     return [
         advised if advised and finding is chosen else replace(finding, next_step="", short_step="")
@@ -117,11 +118,12 @@ def _step_to_stop_divergence(state: ClusterState) -> RepairStep | None:
         return None
     name = state.databases_created_twice[0]
     short = f"stop writing to {name} on {joined(state.nodes_with_divergent_map(name), 1)}"
-    text = (
-        f"stop writing to {name} on {joined(state.nodes_with_divergent_map(name))}, and replicate it "
-        "in both directions before the nodes reconnect, because that hides one side's documents"
+    actions = (
+        f"stop writing to {name} on {joined(state.nodes_with_divergent_map(name))}",
+        f"replicate {name} in both directions before the nodes reconnect, because that hides one "
+        "side's documents",
     )
-    return RepairStep(text, short, ("created-twice",))
+    return RepairStep(actions, short, ("created-twice",))
 
 
 def _step_to_restore_nodes(
@@ -135,36 +137,34 @@ def _step_to_restore_nodes(
         short = f"resume or restart {joined(hung, 1)}"
         subcodes = (*_SHORTAGES[:2], "member-hung")
         checks = "check the process state (ps), the host's load and the network"
-        text = f"{checks}, and resume or restart {joined(hung)} if the process hangs"
-        return RepairStep(text, short, subcodes)
+        actions = (checks, f"if the process hangs, resume or restart {joined(hung)}")
+        return RepairStep(actions, short, subcodes)
     if not (down := absent):
         return None
     # The losing revision of a shard map can name a node that the winning revision doesn't.
     is_certain = state.maps.complete and not state.shard_map_conflicts
     if is_certain and {*down} <= {*state.idle_members}:
         text = f"start {joined(down)}, or delete a name that is no longer in use from _nodes"
-        return RepairStep(text, f"start {joined(down, 1)}, or delete it from _nodes", _SHORTAGES)
+        return RepairStep([text], f"start {joined(down, 1)}, or delete it from _nodes", _SHORTAGES)
     if is_certain and (renamed := _find_renamed_node(state)):
         old, new = renamed
-        text = (
-            f"start {old}; if {new} is the same node under a new name, restore -name in its vm.args"
-        )
-        return RepairStep(text, f"start {old}", _SHORTAGES)
+        restore = f"if {new} is the same node under a new name, restore -name in its vm.args"
+        return RepairStep([f"start {old}", restore], f"start {old}", _SHORTAGES)
     start, short = f"start {joined(down)}", f"start the {len(down)} dead nodes"
     short = start if len(down) == 1 else short
     if not state.stopped.issuperset(down):
         text = f"check whether {joined(down)} can be reached from the other nodes' hosts"
         short = f"check {joined(down, 1)}"
         return RepairStep(
-            f"{text}; start a stopped node with its own data directory", short, _SHORTAGES
+            [text, "if a node has stopped, start it with its own data directory"], short, _SHORTAGES
         )
     if _holds_last_complete_copy(state, down, catch_ups):
         data = "its data directory, which holds"
         data = data if len(down) == 1 else "their data directories, which hold"
-        return RepairStep(f"{start} with {data} the only copies", short, _SHORTAGES, start)
+        return RepairStep([f"{start} with {data} the only copies"], short, _SHORTAGES, start)
     if len(state.down) > 1 or state.hung or has_disk_faults or not is_certain:
-        return RepairStep(start, short, _SHORTAGES)
-    return RepairStep(f"{start}; if it is lost, see {_REPLACE}", short, _SHORTAGES)
+        return RepairStep([start], short, _SHORTAGES)
+    return RepairStep([start, f"if it is lost, see {_REPLACE}"], short, _SHORTAGES)
 
 
 def _find_renamed_node(state: ClusterState) -> OldAndNewName | None:
@@ -178,13 +178,14 @@ def _find_renamed_node(state: ClusterState) -> OldAndNewName | None:
 def _step_to_reconnect(state: ClusterState) -> RepairStep | None:
     if (name := next(filter(state.disconnected_peers, state.replies), None)) is None:
         return None
-    text = (
+    actions = (
         "check that the nodes reach each other's port 4369 and distribution port, and have the same "
-        f"cookie in vm.args; GET /_node/{state.disconnected_peers(name)[0]}/_system on {name} "
-        "retries at once; create no database until they reconnect"
+        "cookie in vm.args",
+        f"to retry at once, send GET /_node/{state.disconnected_peers(name)[0]}/_system on {name}",
+        "create no database until the nodes reconnect",
     )
     return RepairStep(
-        text, "check the nodes' ports and cookies", (*_SHORTAGES[:2], "not-connected")
+        actions, "check the nodes' ports and cookies", (*_SHORTAGES[:2], "not-connected")
     )
 
 
@@ -192,22 +193,28 @@ def _with_address_check(state: ClusterState, step: RepairStep | None) -> RepairS
     """Put the check for changed addresses first, if a disconnected node responds at another one."""
     if step is None or not state.moved:
         return step
-    text = (
+    restore = (
         "if an address has changed, restore the old one; don't rename the node, because the shard "
-        f"maps contain its name; otherwise, {step.text}"
+        "maps contain its name"
     )
-    return step._replace(text=text, short="check for changed addresses", medium="")
+    first, *rest = step.actions
+    actions = (restore, f"if no address has changed, {first}", *rest)
+    return step._replace(actions=actions, short="check for changed addresses", medium="")
 
 
 def _step_to_repair_disks(faults: Mapping[Shard, ReplicaStates]) -> RepairStep | None:
     if not (nodes := sort_nodes(node for copies in faults.values() for node in copies)):
         return None
-    text = f"check the free disk space and the log of {joined(nodes)}, and keep the shard files"
+    actions = [
+        f"check the free disk space and the log of {joined(nodes)}, and keep the shard files"
+    ]
     if not any(copy.error for copies in faults.values() for copy in copies.values()):
         database = quote(min(faults).database, safe="")
-        text += f"; if there is space again, run POST /{database}/_compact"
+        actions.append(f"if there is space again, run POST /{database}/_compact")
     short = f"check the disk of {joined(nodes, 1)}"
-    return RepairStep(text, short, ("no-writable-copy", "write-failed", "copy-unreadable"), short)
+    return RepairStep(
+        actions, short, ("no-writable-copy", "write-failed", "copy-unreadable"), short
+    )
 
 
 def _step_to_prevent_join(state: ClusterState) -> RepairStep | None:
@@ -216,7 +223,7 @@ def _step_to_prevent_join(state: ClusterState) -> RepairStep | None:
             text = (
                 f"don't add {name} to _nodes while it has its own {describe_databases(databases)}"
             )
-            return RepairStep(f"{text}; follow {_JOIN}", f"don't add {name}", ("same-name",))
+            return RepairStep([f"{text}; follow {_JOIN}"], f"don't add {name}", ("same-name",))
     return None
 
 
@@ -233,22 +240,22 @@ def _step_to_join(state: ClusterState) -> RepairStep | None:
         reason = "check one node at a time before you add it, because their databases can conflict"
     else:
         return RepairStep(
-            f"add the node to _nodes, or {text}", "add the node to _nodes", ("not-a-member",)
+            [f"add the node to _nodes, or {text}"], "add the node to _nodes", ("not-a-member",)
         )
-    return RepairStep(f"{text}; {reason}", text, ("not-a-member",))
+    return RepairStep([f"{text}; {reason}"], text, ("not-a-member",))
 
 
 def _step_to_fix_shard_map(state: ClusterState) -> RepairStep | None:
     if not state.maps.invalid_databases:
         return None
     text = f"correct /_node/_local/_dbs/{quote(state.maps.invalid_databases[0], safe='')}"
-    return RepairStep(text, "correct the shard map", ("map-invalid",))
+    return RepairStep([text], "correct the shard map", ("map-invalid",))
 
 
 def _step_to_recover_documents(state: ClusterState) -> RepairStep | None:
     if not state.shard_map_conflicts:
         return None
-    return RepairStep(f"follow {_RECOVER}", f"see {_RECOVER}", ("map-conflict",))
+    return RepairStep([f"follow {_RECOVER}"], f"see {_RECOVER}", ("map-conflict",))
 
 
 def _step_to_move_shards(
@@ -260,23 +267,21 @@ def _step_to_move_shards(
     subcodes = (*_SHORTAGES[:2], "removed-owner")
     if _holds_last_complete_copy(state, removed, catch_ups):
         names = joined(removed)
-        text = (
-            f"start {names} with the only copies, and add {'it' if len(removed) == 1 else 'them'}"
-        )
+        actions = (f"start {names} with the only copies", f"add {names} to _nodes again")
         short = f"add {joined(removed, 1)} to _nodes again"
-        return RepairStep(f"{text} to _nodes again", short, subcodes)
+        return RepairStep(actions, short, subcodes)
     candidates = {
         *state.idle_members,
         *state.in_maintenance,
     } - state.maps.nodes_sharing_ranges_with(removed)
     if len(removed) > 1 or len(candidates) != 1:
-        return RepairStep(f"follow {_REPLACE}", f"see {_REPLACE}", subcodes)
+        return RepairStep([f"follow {_REPLACE}"], f"see {_REPLACE}", subcodes)
     (old,), (new,) = removed, candidates
     if new not in state.in_maintenance:
         text = f"set {_SETTING} to true on {new} (step 2 of {_REPLACE})"
-        return RepairStep(text, f"put {new} in maintenance mode", subcodes)
+        return RepairStep([text], f"put {new} in maintenance mode", subcodes)
     text = f"replace {old} with {new} in each shard map (step 3 of {_REPLACE})"
-    return RepairStep(text, f"move the shards to {new}", subcodes)
+    return RepairStep([text], f"move the shards to {new}", subcodes)
 
 
 def _step_to_finish_catch_up(
@@ -286,27 +291,29 @@ def _step_to_finish_catch_up(
     if ready := sort_nodes(c.node for c in catch_ups if c.is_done and c.in_maintenance):
         text = f"set {_SETTING} to false on {joined(ready)}"
         short = f"end maintenance mode on {joined(ready, 1)}"
-        return RepairStep(text, short, subcodes)
+        return RepairStep([text], short, subcodes)
     for each in catch_ups:
         if each.in_maintenance and each.unevenly_split and not each.remaining:
             short = f"split the remaining copies of {each.unevenly_split[0]}"
             text = f"keep maintenance mode on, and {short}, so that masterless can compare them"
-            return RepairStep(text, short, subcodes)
+            return RepairStep([text], short, subcodes)
     pending = [c for c in catch_ups if not c.is_done and (c.may_lack_documents or not c.blockers)]
     pending = [c for c in pending if c.remaining or c.blockers]
     if unread := sort_nodes(n for c in pending for n in c.blockers if n not in state.replies):
         text = f"let masterless read {joined(unread)}, so that it can compare the copies"
-        return RepairStep(text, f"let masterless read {joined(unread, 1)}", subcodes)
-    remedy = ""
+        return RepairStep([text], f"let masterless read {joined(unread, 1)}", subcodes)
+    remedy: tuple[str, ...] = ()
     if behind := max((c for c in pending if c.is_behind), key=lambda c: c.is_stalled, default=None):
         short = f"run POST /{quote(behind.databases[0], safe='')}/_sync_shards"
-        remedy = f"check the free disk space and the log of {behind.node}, and {short}"
+        check = f"check the free disk space and the log of {behind.node}"
         if behind.is_stalled:
-            return RepairStep(f"{remedy}, because the copies make no progress", short, subcodes)
+            return RepairStep(
+                [f"{check}, because the copies make no progress", short], short, subcodes
+            )
+        remedy = (f"if they make no progress, {check}", f"if they still make none, {short}")
     if not (nodes := sort_nodes(c.node for c in pending)):
         return None
     text = f"wait for the copies on {joined(nodes)} to catch up"
     if any(c.in_maintenance for c in pending):
         text = f"keep maintenance mode on, and {text}"
-    full = f"{text}; if they make no progress, {remedy}" if remedy else text
-    return RepairStep(full, f"wait for {joined(nodes, 1)} to catch up", subcodes, text)
+    return RepairStep([text, *remedy], f"wait for {joined(nodes, 1)} to catch up", subcodes, text)

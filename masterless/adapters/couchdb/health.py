@@ -174,13 +174,16 @@ def _check_failed_shard_splits(state: ClusterState) -> Iterator[CandidateFinding
     for name, reply in state.replies.items():
         if failed := [job for job in reply.splits if job.job_state == "failed"]:
             job, rings = failed[0], first_few_databases(each.database for each in failed)
+            steps = [
+                f"check the log of {name}",
+                f"send DELETE /_reshard/jobs/{job.id}",
+                "create the job again",
+            ]
             finding = Finding(
                 "move-stuck", f"A shard split of database {job.database} failed on {name}",
                 f"the node reports {str(job.state_info.get('reason', 'no reason'))[:120]}", (name,),
-                next_step=f"check the log of {name}, send DELETE /_reshard/jobs/{job.id}, and "
-                "create the job again",
                 short_step=f"check the log of {name}", subcode="split-failed", rings=rings,
-            )  # fmt: skip
+            ).with_steps(steps)  # fmt: skip
             yield CandidateFinding(finding)
 
 

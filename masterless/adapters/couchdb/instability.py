@@ -74,18 +74,20 @@ def _reconnects_finding(links: list[tuple[NodeId, NodeId]]) -> Finding:
     impact = f"The connection between {joined(links[0])} keeps closing"
     if len(links) > 1:
         impact = f"{len(links):,} connections keep closing, such as that of {joined(links[0])}"
+    steps = [
+        "search the nodes' logs for nodedown",
+        "check the network and any firewall between the nodes",
+    ]
     return Finding(
         "unstable",
         impact,
         "writes can skip a copy until the nodes reconnect",
         sort_nodes(name for ends in links for name in ends),
         alarm=False,
-        next_step="search the nodes' logs for nodedown, and check the network and any firewall "
-        "between them",
         short="Connections between nodes keep closing",
         short_step="check the network between the nodes",
         subcode="links-reconnect",
-    )
+    ).with_steps(steps)
 
 
 def _check_timeouts(replies: Mapping[NodeId, NodeReply]) -> Iterator[Finding]:

@@ -99,20 +99,22 @@ class LostDocumentTracker:
         databases = {shard.database for shard in self._losses}
         documents = counted(sum(loss.documents for loss in losses), "document")
         former = sort_nodes(node for loss in losses for node in loss.former.nodes_by_uuid.values())
+        steps = [
+            f"keep the former data directory of {joined(former)}",
+            "replicate the documents from that directory or from a backup",
+        ]
         yield Finding(
             "data-lost",
             f"The copies of {describe_databases(databases)} have lost at least {documents}",
             f"the files that had them on {joined(former)} were replaced, or left the shard map",
             sort_nodes(node for loss in losses for node in loss.owners),
             since=min(loss.at for loss in losses),
-            next_step=f"keep the former data directory of {joined(former)}, and replicate the "
-            "documents from it or from a backup",
             short=f"At least {documents} lost",
             short_cause="the complete copies are gone",
             short_step="restore the documents from a backup",
             subcode="documents-lost",
             rings=first_few_databases(databases),
-        )
+        ).with_steps(steps)
 
     def without_false_recovery(self, stages: Iterable[RecoveryStage]) -> Iterator[RecoveryStage]:
         """Yield the stages. A copy that has caught up with incomplete copies has not recovered."""

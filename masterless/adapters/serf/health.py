@@ -144,11 +144,10 @@ def find_shared_addresses(agents: Iterable[SerfAgent]) -> Iterator[Finding]:
                 f"Peers can reach at most one of {joined(names)}",
                 f"they advertise the same address, {address}",
                 tuple(names),
-                next_step=f"{short_step}, and restart the agents that you change",
                 short_cause="they advertise the same address",
                 short_step=short_step,
                 subcode="shared-address",
-            )
+            ).with_steps([short_step, "restart the agents that you change"])
 
 
 def find_moved_agents(replies: Mapping[NodeId, PolledNode]) -> Iterator[Finding]:
@@ -273,31 +272,30 @@ def find_unjoined_agents(
         unaware = f"still {verb} {pronoun} as dead" if known else f"{negation} know {pronoun}"
         impact = f"{joined(part)} {status}, but {joined(largest)} {unaware}"
         command = f"serf join -rpc-addr={replies[part[0]].polled_address} {join_address}"
-        cause, step = "", f"run {command}"
+        cause, steps = "", [f"run {command}"]
         subcode = "not-rejoined" if known else "never-joined"
         if not known and len(replies[part[0]].opinions) > 1:
             cause = "they belong to separate clusters"
-            step = f"if they should form one cluster, run {command}"
+            steps = [f"if they should form one cluster, run {command}"]
         # The two groups can't decode each other's messages.
         if (part[0] in encrypted_nodes) != (largest[0] in encrypted_nodes):
             encrypting = largest if largest[0] in encrypted_nodes else part
             key = "with the same key" if encrypting is largest else "without encryption"
             group = "the second group" if encrypting is largest else "the first group"
             cause = f"only {encrypting[0] if len(encrypting) == 1 else group} uses -encrypt"
-            step = f"restart {joined(part)} {key}"
+            steps = [f"restart {joined(part)} {key}"]
             subcode = "encryption-missing" if encrypting is largest else "encryption-unexpected"
         elif keys_differ and part[0] in encrypted_nodes:
             cause = "agents log that no installed key could decrypt a message"
-            step = f"give {joined(part)} the cluster's key, and run {command}"
+            steps = [f"give {joined(part)} the cluster's key", f"run {command}"]
         yield Finding(
             "links-missing",
             impact,
             cause,
             tuple(part),
-            next_step=step,
             subcode=subcode,
             ongoing=known,
-        )
+        ).with_steps(steps)
 
 
 def _unpolled_members(replies: Mapping[NodeId, PolledNode]) -> dict[NodeId, PolledState]:

@@ -109,10 +109,9 @@ def find_blocked_udp(
         f"Gossip and queries {where} are lost",
         "probes succeed over TCP but not over UDP",
         tuple(names),
-        next_step=f"{short_step} in both directions, and confirm with serf reachability",
         short_step=short_step,
         subcode="udp-blocked",
-    )
+    ).with_steps([f"{short_step} in both directions", "confirm with serf reachability"])
 
 
 DIAGNOSES: Final = (

@@ -334,7 +334,7 @@ def _find_missing_applications(states: NodeStates) -> Iterator[Finding]:
                 impact,
                 f"{others} run {'them' if more else 'it'}",
                 (name,),
-                next_step=f"{start} there",
+                next_step=f"run {start} there",
                 subcode="application-missing",
             )
 
@@ -371,10 +371,10 @@ def _find_stopped_applications(node_states: NodeStates) -> Iterator[Finding]:
         if running_on:
             verb, pronoun = "runs" if len(running_on) == 1 else "run", "it" if is_single else "them"
             impact = f"{subject} {stopped}; {joined(running_on)} still {verb} {pronoun}"
-            cause, step = "", f"{start} on {joined(down)}"
+            cause, step = "", f"run {start} on {joined(down)}"
         else:
             impact = f"No node runs {subject} any more"
-            cause, step = f"{'it' if is_single else 'they'} {stopped}", f"{start} there"
+            cause, step = f"{'it' if is_single else 'they'} {stopped}", f"run {start} there"
         subcode = "stopped-on-some-nodes" if running_on else "stopped-everywhere"
         yield Finding("application-stopped", impact, cause, down, next_step=step, subcode=subcode)
 

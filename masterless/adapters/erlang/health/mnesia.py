@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Set
+from collections.abc import Collection, Iterator, Mapping, Sequence, Set
 from itertools import combinations
 from typing import Final, NamedTuple
 
@@ -24,11 +24,11 @@ from masterless.adapters.erlang.replies import (
 )
 
 _EXPORT_FIRST: Final = "export each side's data, because rejoining keeps only one side's writes"
-REJOIN: Final = "stop Mnesia on all nodes except those on the side to keep, then start it"
+_START_AGAIN: Final = "start Mnesia again where you stopped it"
 NAMED_TABLES_MAX: Final = 3
 LOCKED_US: Final = 2_500_000
 """Microseconds that a transaction can block others before it is reported."""
-_AdviceVariants = tuple[str, str, str]
+_AdviceVariants = tuple[Sequence[str], str, str]
 
 
 class _Diagnosis(NamedTuple):
@@ -38,7 +38,7 @@ class _Diagnosis(NamedTuple):
 
     subcode: str
     cause: str = ""
-    next_step: str = ""
+    steps: Sequence[str] = ()
     short_step: str = ""
     first_step: str = ""
 
@@ -137,16 +137,16 @@ def find_mnesia_partitions(states: NodeStates) -> Iterator[Finding]:
         )
         side_list = " | ".join(map(join_spaced, sides))
         rejoin = _diagnose_partition(running, sides)
-        condition = "" if linked else "once they are connected, "
+        first, *rest = rejoin.steps
+        condition = "" if linked else "once the sides are connected, "
         impact = f"Mnesia is split into {side_list}, and each side has its own data"
         yield Finding(
             "data-diverges",
             impact,
             nodes=tuple(name for side in sides for name in side),
-            next_step=f"{_EXPORT_FIRST}; {condition}{rejoin.next_step}",
             short_step=_EXPORT_FIRST,
             subcode=rejoin.subcode if linked else f"{rejoin.subcode}-disconnected",
-        )
+        ).with_steps([_EXPORT_FIRST, f"{condition}{first}", *rest])
 
 
 def check_unjoined_schemas(states: NodeStates) -> Iterator[Finding]:
@@ -190,17 +190,18 @@ def _diagnose_partition(running: NodeStates, sides: list[list[NodeId]]) -> _Diag
         )
     lost = set[str]().union(*memory_only)
     if not lost:
-        return _Diagnosis("mnesia-split", "", REJOIN)
+        stop = "stop Mnesia on all nodes except those on the side to keep"
+        return _Diagnosis("mnesia-split", "", [stop, _START_AGAIN])
     if all(memory_only):
         dumps = " and ".join(
             dump
             for side, names in zip(sides, memory_only, strict=True)
             for dump in _table_dump_commands(running, side, {name: tables[name] for name in names})
         )
-        step = f"run {dumps}, stop Mnesia on all sides but one, then start it"
-        return _Diagnosis("mnesia-split-needs-dump", "", step)
+        steps = [f"run {dumps}", "stop Mnesia on all sides but one", _START_AGAIN]
+        return _Diagnosis("mnesia-split-needs-dump", "", steps)
     stop = f"stop Mnesia on all sides that lack {_format_tables(lost)}"
-    return _Diagnosis("mnesia-split-only-copy", "", f"{stop}, then start it")
+    return _Diagnosis("mnesia-split-only-copy", "", [stop, _START_AGAIN])
 
 
 def _table_dump_commands(
@@ -303,11 +304,10 @@ def _unavailable_tables_finding(
         diagnosis.cause,
         tuple(missing or observers),
         must_start=start,
-        next_step=diagnosis.next_step,
         short_step=diagnosis.short_step,
         first_step=diagnosis.first_step,
         subcode=diagnosis.subcode,
-    )
+    ).with_steps(diagnosis.steps)
 
 
 def _diagnose_unavailable_tables(
@@ -329,23 +329,23 @@ def _diagnose_unavailable_tables(
     if memory_only and hung:
         cause = f"{with_verb(hung, 'is', 'are')} hung with the only copy of {_format_tables(memory_only)}"
         step = f"resume {_it_or_them(hung)} with SIGCONT, and do not terminate {_it_or_them(hung)}"
-        return _Diagnosis("only-copy-stuck", cause, step)
+        return _Diagnosis("only-copy-stuck", cause, [step])
     if memory_only:
         cause = f"{_format_tables(memory_only)} {'was' if len(memory_only) == 1 else 'were'} only in memory there"
         start = f"start {'Mnesia on ' if unavailable == stopped else ''}{joined(unavailable)}"
         return _Diagnosis(
-            "only-copy-lost", cause, f"{start}, and repopulate {_it_or_them(memory_only)}"
+            "only-copy-lost", cause, [start, f"repopulate {_format_tables(memory_only)}"]
         )
     if unavailable == stopped:
         have = "has" if len(stopped) == 1 else "have"
         start = f"start Mnesia on {joined(stopped)} ({shell.format_call('mnesia', 'start')})"
-        return _Diagnosis("newest-copy-stopped", "", f"{start}, which {have} {copies}", start)
+        return _Diagnosis("newest-copy-stopped", "", [f"{start}, which {have} {copies}"], start)
     gone = [name for name in unavailable if name not in hung and name not in stopped]
     if len(unavailable) == 1 and gone:
-        return _Diagnosis("newest-copy-down", f"{unavailable[0]} has {copies}", "start it")
+        return _Diagnosis("newest-copy-down", f"{unavailable[0]} has {copies}", ["start it"])
     if unavailable == gone:
         cause = "their newest copies are on nodes that are down"
-        return _Diagnosis("newest-copy-down", cause, f"start {joined(unavailable)}")
+        return _Diagnosis("newest-copy-down", cause, [f"start {joined(unavailable)}"])
     subcode = "newest-copy-stuck" if hung else "newest-copy-down-or-stopped"
     return _Diagnosis(subcode, "", *_replica_recovery_advice(gone, hung, stopped))
 
@@ -353,17 +353,18 @@ def _diagnose_unavailable_tables(
 def _replica_recovery_advice(
     down: list[NodeId], hung: list[NodeId], stopped: list[NodeId]
 ) -> _AdviceVariants:
-    """Return advice on how to bring table replicas back online, as the texts `next_step`,
+    """Return advice on how to bring table replicas back online, as the fields `steps`,
     `short_step` and `first_step`.
     """
     steps = [f"start {joined(down)}"] if down else []
     steps += [f"start Mnesia on {joined(stopped)}"] if stopped else []
     if not hung:
-        return ", ".join(steps), steps[0] if len(steps) > 1 else "", ""
+        return steps, steps[0] if len(steps) > 1 else "", ""
     hang = "it is hung" if len(hung) == 1 else "they are hung"
-    short = ", ".join([*steps, f"kill and restart {joined(hung)}"])
-    first = f"{short}, because {hang}"
-    return f"{first}; SIGCONT would split Mnesia", short, first
+    restart = f"kill and restart {joined(hung)}"
+    short = ", ".join([*steps, restart])
+    steps.append(f"{restart}, because {hang}; SIGCONT would split Mnesia")
+    return steps, short, f"{short}, because {hang}"
 
 
 def find_tables_without_majority(states: NodeStates, stuck: frozenset[NodeId]) -> Iterator[Finding]:
@@ -383,18 +384,17 @@ def find_tables_without_majority(states: NodeStates, stuck: frozenset[NodeId]) -
         hung = [name for name in missing if name in stuck]
         stopped = [name for name in missing if name in states and name not in hung]
         gone = [name for name in missing if name not in hung and name not in stopped]
-        step, short_step, first_step = _replica_recovery_advice(gone, hung, stopped)
+        steps, short_step, first_step = _replica_recovery_advice(gone, hung, stopped)
         yield Finding(
             "writes-refused",
             f"Writes to {_format_tables(names)} fail{where}",
             f"too few of {'its' if len(names) == 1 else 'their'} copies are reachable",
             missing or tuple(observers),
             must_start=() if hung else missing,
-            next_step=step,
             short_step=short_step,
             first_step=first_step,
             subcode="no-table-majority",
-        )
+        ).with_steps(steps)
 
 
 def _filter_mnesia_nodes(states: NodeStates) -> NodeStates:
@@ -493,7 +493,7 @@ def find_stopped_mnesia(states: NodeStates) -> Iterator[Finding]:
             f"{refused}{location}",
             cause,
             tuple(with_schema),
-            next_step=f"{shell_language_of(states[with_schema[0]]).format_call('mnesia', 'start')} on {joined(with_schema)}",
+            next_step=f"run {shell_language_of(states[with_schema[0]]).format_call('mnesia', 'start')} on {joined(with_schema)}",
             subcode="mnesia-stopped" if runs else "mnesia-stopped-everywhere",
         )
     if lost := [

@@ -69,15 +69,18 @@ def _find_partitions(cluster: BrokerCluster) -> Iterator[Finding]:
         if len(sides) < 2:
             continue
         compare = cluster.format_command("rabbitmqctl", sides[-1][0], "list_queues")
+        steps = [
+            "choose the side to keep before you restart any broker, because a restart discards "
+            "the changes on its side",
+            f"compare the sides with commands such as {compare}",
+        ]
         yield Finding(
             "data-diverges",
             f"RabbitMQ is split into {' | '.join(map(join_spaced, sides))}, and the sides diverge",
             nodes=tuple(name for side in sides for name in side),
-            next_step="choose the side to keep before you restart any broker, because a restart "
-            f"discards the changes on its side; compare the sides with commands such as {compare}",
             short_step="choose the side to keep",
             subcode="rabbitmq-partitioned",
-        )
+        ).with_steps(steps)
 
 
 def _find_alarms(cluster: BrokerCluster) -> Iterator[Finding]:
@@ -191,9 +194,8 @@ def _find_stopped_replicas(cluster: BrokerCluster) -> Iterator[Finding]:
                 "writes-refused",
                 f"RabbitMQ's metadata store isn't running on {name}, so declarations fail there",
                 nodes=(name,),
-                next_step="fix the error in the log, and then restart the broker",
                 subcode="rabbitmq-store-stopped",
-            )
+            ).with_steps(["fix the error in the log", "restart the broker"])
         elif stopped and not broker.in_maintenance:
             yield Finding(
                 "copies-missing",
@@ -225,10 +227,9 @@ def _find_replicas_on_removed_brokers(cluster: BrokerCluster) -> Iterator[Findin
             "copies-missing",
             f"RabbitMQ's {format_replica_sets(sets)} {'lacks' if len(sets) == 1 else 'lack'} a replica",
             f"it was on {name}, which is no longer in the cluster",
-            next_step=f"remove that replica with {command}, and then add one on another broker",
             short_step="replace that replica",
             subcode="rabbitmq-replica-removed",
-        )
+        ).with_steps([f"remove that replica with {command}", "add a replica on another broker"])
 
 
 def _find_stopped_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
@@ -263,28 +264,33 @@ def _check_refused_connections(cluster: BrokerCluster) -> Iterator[Finding]:
     for name, broker in cluster.brokers.items():
         if broker.closed_ports and not broker.in_maintenance:
             resume = cluster.format_command("rabbitmqctl", name, "resume_listeners")
+            steps = [
+                f"if the listener was suspended, run {resume}",
+                "if it wasn't suspended, check the log",
+            ]
             yield Finding(
                 "queries-refused",
                 f"RabbitMQ accepts no clients on port {min(broker.closed_ports)} of {name}",
                 "the listener is suspended or stopped",
                 (name,),
-                next_step=f"if it was suspended, run {resume}; otherwise check the log",
                 subcode="rabbitmq-listener-closed",
-            )
+            ).with_steps(steps)
         if broker.full_listeners:
             port, limit, setting = broker.full_listeners[0]
             connections = cluster.format_command("rabbitmqctl", name, "list_connections")
+            steps = [
+                f"look for a client that leaks connections with {connections}",
+                f"if no client leaks, raise {setting}, which takes effect after a restart",
+            ]
             yield Finding(
                 "queries-refused",
                 f"RabbitMQ accepts no new clients on port {port} of {name}",
                 f"the port has reached its limit of {counted(limit, 'connection')}",
                 (name,),
-                next_step=f"look for a client that leaks connections with {connections}; "
-                f"otherwise raise {setting}, which takes effect after a restart",
                 short_cause="the connection limit is reached",
                 short_step=f"close idle connections, or raise {setting}",
                 subcode="rabbitmq-connection-limit",
-            )
+            ).with_steps(steps)
         if broker.stopped_virtual_hosts:
             first, *others = sorted(broker.stopped_virtual_hosts)
             restart = cluster.format_command(
@@ -295,9 +301,8 @@ def _check_refused_connections(cluster: BrokerCluster) -> Iterator[Finding]:
                 "queries-refused",
                 f"RabbitMQ's vhost `{first}`{more} down on {name}",
                 nodes=(name,),
-                next_step=f"find the reason in the log, and then run {restart}",
                 subcode="rabbitmq-vhost-down",
-            )
+            ).with_steps(["find the reason in the log", f"run {restart}"])
     if drained := [name for name, broker in cluster.brokers.items() if broker.in_maintenance]:
         revive = " && ".join(
             cluster.format_command("rabbitmq-upgrade", n, "revive") for n in drained
@@ -358,19 +363,24 @@ def _find_full_tenants(cluster: BrokerCluster) -> Iterator[Finding]:
                     subcode="rabbitmq-tenant-full",
                 )
                 continue
-            leak = f"look for a client that leaks connections with {listing}; otherwise"
-            condition = leak if limit else "unless that is intended,"
+            raise_limit = f"raise max-connections with set_{kind}_limits"
+            if limit:
+                steps = [
+                    f"look for a client that leaks connections with {listing}",
+                    f"if no client leaks, {raise_limit}",
+                ]
+            else:
+                steps = [f"unless that is intended, {raise_limit}"]
             origin = "" if is_outage else " from another host"
             yield Finding(
                 "queries-refused",
                 f"RabbitMQ accepts no new clients for {subject}",
                 f"the {kind} has reached its limit of {counted(limit, 'connection')}, "
                 f"and no other client can connect{origin}",
-                next_step=f"{condition} raise max-connections with set_{kind}_limits",
                 short_cause="the connection limit is reached",
                 short_step=f"{'close idle connections, or ' if limit else ''}raise max-connections",
                 subcode="rabbitmq-tenant-limit" if is_outage else "rabbitmq-localhost-only",
-            )
+            ).with_steps(steps)
 
 
 def _find_full_queues(cluster: BrokerCluster) -> Iterator[Finding]:
@@ -393,13 +403,17 @@ def _find_full_queues(cluster: BrokerCluster) -> Iterator[Finding]:
         short_step = "check the dead-letter exchange"
         step = (
             f"undelivered dead letters fill {format_replica_sets(held)}, so create the dead-letter "
-            "exchange, bind it to a queue with room, and allow a few minutes for the retry; its "
-            "name is in the arguments or the policy, which you can list with"
+            "exchange; its name is in the arguments or the policy, which you can list with"
         )
+        later_steps = [
+            "bind the exchange to a queue with room",
+            "allow a few minutes for the retry",
+        ]
     else:
         first, columns = queues[0], ["messages_ready", "consumers"]
         short_step = "check the consumers"
         step = "start or speed up the consumers, which you can count with"
+        later_steps = []
     arguments = ["list_queues", "-p", first.virtual_host, "name", *columns]
     listing = cluster.format_command("rabbitmqctl", cluster.serving[0], shlex.join(arguments))
     yield Finding(
@@ -407,10 +421,9 @@ def _find_full_queues(cluster: BrokerCluster) -> Iterator[Finding]:
         f"RabbitMQ's {format_replica_sets(queues)} {verb} new messages",
         cause,
         alarm=False,
-        next_step=f"{step} {listing}",
         short_step=short_step,
         subcode="rabbitmq-queue-full",
-    )
+    ).with_steps([f"{step} {listing}", *later_steps])
 
 
 def _find_missing_members(cluster: BrokerCluster) -> Iterator[Finding]:

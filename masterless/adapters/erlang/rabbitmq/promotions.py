@@ -61,19 +61,22 @@ def _loss_finding(promotions: list[_Sighting]) -> Finding:
     """Describe the loss as possible, because a mirror can have synchronized between two polls."""
     queues = [each.queue for each in promotions]
     leaders = sort_nodes({queue.leader for queue in queues})
+    steps = [
+        "copy the former leader's data directory before you start that broker, because it then "
+        "discards the messages",
+        "publish the missing messages again",
+    ]
     return Finding(
         "data-lost",
         f"Confirmed messages in {format_replica_sets(queues)} might have been lost",
         f"RabbitMQ promoted an unsynchronized mirror on {joined(leaders)}",
         leaders,
         since=min(each.at for each in promotions),
-        next_step="copy the former leader's data directory before you start that broker, because "
-        "it then discards the messages; publish the missing messages again",
         short="Confirmed messages might have been lost",
         short_cause="an unsynchronized mirror was promoted",
         short_step="publish the missing messages again",
         subcode="rabbitmq-mirror-promoted",
-    )
+    ).with_steps(steps)
 
 
 DIAGNOSES: Final = (

@@ -16,9 +16,9 @@ from masterless.adapters.etcd.replies import MemberId
 NEARLY_FULL: Final = 0.95
 FILLING: Final = 0.8
 """Fraction of the quota at which a database gets a notice."""
-_COMPACT: Final = "compact (which discards history), defragment"
-SubcodeCauseAndAdvice = tuple[str, str, str]
-SubcodeAndAdvice = tuple[str, str]
+_COMPACT: Final = ("compact (which discards history)", "defragment")
+SubcodeCauseAndAdvice = tuple[str, str, list[str]]
+SubcodeAndAdvice = tuple[str, list[str]]
 
 
 def check_alarms(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -32,20 +32,26 @@ def check_alarms(poll: PollResult) -> Iterator[CandidateFinding]:
         names = poll.names_of(ids)
         impact = f"All writes are rejected ({kind})"
         if kind == "NOSPACE":
-            subcode, cause, step = _diagnose_no_space(poll, ids or [*poll.answers], disarm)
+            subcode, cause, steps = _diagnose_no_space(poll, ids or [*poll.answers], disarm)
         elif kind == "CORRUPT" and names:
             subcode, cause = "corrupt", f"the data on {joined(names)} differs from its peers'"
             # etcd takes the leader's data as correct, so it can name the intact members.
-            step = f"compare {hashes}, replace the member that differs from most, and run {disarm}"
+            steps = [
+                f"compare {hashes}",
+                "replace the member that differs from most",
+                f"run {disarm}",
+            ]
         elif kind == "CORRUPT":
             subcode, cause = "corrupt-unknown-member", "etcd found that the members' data differs"
-            step = f"find the damaged member with {hashes}"
+            steps = [f"find the damaged member with {hashes}"]
         else:
             impact = f"Writes might be rejected (alarm {kind})"
             subcode, cause = "alarm", f"raised by {joined(names)}" if names else ""
-            step = f"check the members' logs, and then run {disarm}"
+            steps = ["check the members' logs", f"run {disarm}"]
         yield CandidateFinding(
-            Finding("writes-refused", impact, cause, tuple(names), next_step=step, subcode=subcode)
+            Finding("writes-refused", impact, cause, tuple(names), subcode=subcode).with_steps(
+                steps
+            )
         )
 
 
@@ -77,15 +83,15 @@ def _diagnose_no_space(
         default=None,
     )
     if fullest is None or not fullest.quota_bytes:
-        return "full", "a database is full", f"{_COMPACT}, {disarm_command}"
+        return "full", "a database is full", [*_COMPACT, f"run {disarm_command}"]
     name, usage = poll.names[fullest.id], format_bytes(fullest.status.db_size)
     if _quota_used_fraction(fullest) < NEARLY_FULL:
         cause = f"{name}'s database is below its quota again ({usage})"
-        return "alarm-still-set", cause, f"run {disarm_command}"
-    remedy, step = _advise_freeing_space(fullest)
+        return "alarm-still-set", cause, [f"run {disarm_command}"]
+    remedy, steps = _advise_freeing_space(fullest)
     # The alarm blocks writes until it is disarmed, whichever remedy frees the space.
-    step += f", {disarm_command}" if remedy == "defragment" else f"; then run {disarm_command}"
-    return f"full-{remedy}", f"{name}'s database is full ({usage})", step
+    steps.append(f"run {disarm_command}")
+    return f"full-{remedy}", f"{name}'s database is full ({usage})", steps
 
 
 def _advise_freeing_space(member: EtcdMember) -> SubcodeAndAdvice:
@@ -93,20 +99,24 @@ def _advise_freeing_space(member: EtcdMember) -> SubcodeAndAdvice:
     the advice.
     """
     if member.status.db_size_in_use < NEARLY_FULL * member.quota_bytes:
-        return "defragment", _COMPACT
+        return "defragment", list(_COMPACT)
     if member.is_fully_compacted:
-        return "raise-quota", "raise --quota-backend-bytes, or delete keys"
-    return "compact", f"{_COMPACT}, or raise --quota-backend-bytes"
+        return "raise-quota", ["raise --quota-backend-bytes, or delete keys"]
+    return "compact", [
+        "compact (which discards history) and defragment, or raise --quota-backend-bytes"
+    ]
 
 
 def _advise_before_the_quota(member: EtcdMember) -> SubcodeAndAdvice:
     """Recommend how to gain space while nothing fails yet. The first step discards no data."""
     if 0 < member.status.db_size_in_use < member.status.db_size / 2:
-        return "defragment", "run etcdctl defrag on one member at a time, which pauses its clients"
+        return "defragment", [
+            "run etcdctl defrag on one member at a time, which pauses its clients"
+        ]
     step = "raise --quota-backend-bytes on one member at a time"
     if member.is_fully_compacted:
-        return "raise-quota", step
-    return "compact", f"{step}, or compact (which discards history) and defragment"
+        return "raise-quota", [step]
+    return "compact", [f"{step}, or compact (which discards history) and defragment"]
 
 
 def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -117,12 +127,12 @@ def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
         return
     usage = f"{name} stores {format_bytes(status.db_size)} of {format_bytes(fullest.quota_bytes)}"
     if used < NEARLY_FULL:
-        remedy, step = _advise_before_the_quota(fullest)
+        remedy, steps = _advise_before_the_quota(fullest)
         notice = Finding(
             "quota-used", f"{name}'s database is approaching its quota",
             f"{usage}, and a full database rejects writes", (name,),
-            alarm=False, next_step=step, subcode=f"filling-{remedy}",
-        )  # fmt: skip
+            alarm=False, subcode=f"filling-{remedy}",
+        ).with_steps(steps)  # fmt: skip
         yield CandidateFinding(notice)
     else:
         level = "nearly-full"
@@ -130,10 +140,10 @@ def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
         if status.db_size >= fullest.quota_bytes:
             level = "at-quota"
             impact = "The next write will raise NOSPACE and can fail"
-        remedy, step = _advise_freeing_space(fullest)
+        remedy, steps = _advise_freeing_space(fullest)
         subcode = f"{level}-{remedy}"
         yield CandidateFinding(
-            Finding("space-short", impact, usage, (name,), next_step=step, subcode=subcode)
+            Finding("space-short", impact, usage, (name,), subcode=subcode).with_steps(steps)
         )
 
 

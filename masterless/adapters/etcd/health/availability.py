@@ -84,10 +84,10 @@ def _with_unidentified_servers(finding: Finding, poll: PollResult) -> Finding:
     addresses = [NodeId(address) for address in poll.unidentified]
     silent = with_verb(addresses, UNRESPONSIVE, "accept connections but do not respond")
     restore = "if a member's address has changed, restore the old one"
+    first, *rest = finding.steps
     return replace(
-        finding,
+        finding.with_steps([restore, f"if no address has changed, {first}", *rest]),
         cause=f"{finding.cause}; {silent}, like a member that has restarted at a new address",
-        next_step=f"{restore}; otherwise, {finding.next_step}",
         short_step="check for changed addresses",
     )
 
@@ -139,7 +139,8 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
     left = set(poll.voters) - poll.down - poll.hung
     one = len(names) == 1
     cause = with_verb(names, UNRESPONSIVE, "accept connections but do not respond")
-    step = resume = _advice_for_hung(names)
+    resume = _advice_for_hung(names)
+    steps = [resume]
     short_step = f"check the log of {joined(names, 1)}, or kill -CONT"
     is_serving = any(member.has_just_served_read(poll.at) for member in poll.answers.values())
     if is_serving or (len(left) >= poll.quorum_size and poll.leader not in poll.hung):
@@ -150,7 +151,7 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
         if poll.hung & poll.down:
             causes = silence_causes("paused, out of resources or unable to join")
             short = f"{'it' if one else 'they'} might be {causes}"
-            step = f"{step}; otherwise, {CHECK_PEER_URLS}"
+            steps.append(f"if {'it is' if one else 'they are'} not paused, {CHECK_PEER_URLS}")
         cause = f"{short}; {with_verb(rest, 'still responds', 'still respond')}"
         due = f"If paused, {joined(names)} will respond again once resumed (kill -CONT)"
         finding = Finding(
@@ -159,12 +160,11 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
             cause,
             tuple(names),
             outlook=due,
-            next_step=step,
             short_cause=short,
             first_step=resume,
             short_step=short_step,
             subcode="member-hung",
-        )
+        ).with_steps(steps)
         if poll.hung.isdisjoint(poll.voters):
             learners = singular_or_plural(names, "The learner", "The learners")
             impact = f"{learners} {with_verb(names, 'does', 'do')} not respond"
@@ -178,7 +178,7 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
             impact,
             cause,
             tuple(names),
-            next_step=step,
+            next_step=resume,
             short_step=short_step,
             subcode="majority-hung",
         )
@@ -189,7 +189,7 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
                 cause=f"{short}; the other members are electing a new leader",
                 short_cause=short,
                 outlook="The other members will elect a new leader within seconds",
-                next_step=f"if this lasts, {step}",
+                next_step=f"if this lasts, {resume}",
                 short_step="",
                 subcode="leader-hung",
             )

@@ -28,12 +28,16 @@ def check_rejected_members(poll: PollResult) -> Iterator[CandidateFinding]:
     cluster.
     """
     for name in poll.names_of(poll.mismatched):
+        steps = [
+            f"back up the data directory of {name}",
+            f"remove {name} from the cluster",
+            f"add {name} again",
+            f"start {name} empty with --initial-cluster-state existing",
+        ]
         finding = Finding(
             "member-away", f"{name} cannot join the cluster", "it has a different cluster ID", (name,),
-            next_step="back up its data directory; then remove it, add it again, and start it empty with "
-            "--initial-cluster-state existing",
             short_step="back it up, and replace it", subcode="cluster-id-mismatch",
-        )  # fmt: skip
+        ).with_steps(steps)  # fmt: skip
         yield CandidateFinding(finding)
 
 
@@ -55,11 +59,11 @@ def check_cluster_ids(poll: PollResult) -> Iterator[CandidateFinding]:
     rest = sorted(names[m] for m in here) or poll.names_of(poll.answers)
     if with_leader and here:
         impact = f"{with_verb(with_leader, 'has', 'have')} different data from {joined(rest)} (two clusters)"
+        steps = ["back up both", "keep one, and add the other's members to it"]
         finding = Finding(
             "data-diverges", impact, "", (*with_leader, *rest), short_step="back up both clusters",
-            next_step="back up both, keep one, and add the other's members to it",
             subcode="two-clusters",
-        )  # fmt: skip
+        ).with_steps(steps)  # fmt: skip
         # Some members might not know a newly added member yet.
         yield CandidateFinding(finding, 0 if poll.foreign else ELECTION_US)
     if idle:
@@ -141,16 +145,16 @@ def check_unstarted_members(poll: PollResult) -> Iterator[CandidateFinding]:
             continue
         name = poll.names[id_]
         impact = f"{name} was added but has not started"
-        step = poll.new_member_advice(id_) if poll.leader else ""
+        steps = poll.new_member_advice(id_) if poll.leader else []
         if member.learner:
             yield CandidateFinding(
-                Finding("not-started", impact, next_step=step, alarm=False, subcode="learner")
+                Finding("not-started", impact, alarm=False, subcode="learner").with_steps(steps)
             )
         elif poll.leader and id_ in poll.down and not poll.critical_voters():
             finding = Finding(
-                "member-away", impact, "it already counts toward the quorum", (name,), next_step=step,
+                "member-away", impact, "it already counts toward the quorum", (name,),
                 short_step=f"start {name}, or remove it", subcode="unstarted-voter",
-            )  # fmt: skip
+            ).with_steps(steps)  # fmt: skip
             yield CandidateFinding(finding)
 
 

@@ -212,7 +212,7 @@ class PollResult(NamedTuple):
             return [], ""
         new = sorted(id_ for id_ in down if not self.listed[id_].name)
         old = self.names_of(down.difference(new))
-        steps = [self.new_member_advice(id_) for id_ in new]
+        steps = [step for id_ in new for step in self.new_member_advice(id_)]
         start = f"start {joined(old or self.names_of(new))}"
         it = "it" if len(old or new) == 1 else "each"
         if not old:
@@ -225,13 +225,13 @@ class PollResult(NamedTuple):
         ]
         return [*restart, *steps], f"{start} with the same data"
 
-    def new_member_advice(self, member_id: int) -> str:
+    def new_member_advice(self, member_id: int) -> list[str]:
         """Return the advice for a member that was added but never started. It assumes a quorum."""
-        return (
+        return [
             f"start {self.names[member_id]} with the peer URL {','.join(self.listed[member_id].peers)} and "
-            f"--initial-cluster-state existing, or run `{self.etcdctl} member remove {member_id:x}`; "
-            f"{IF_STARTED_AS_NEW}"
-        )
+            f"--initial-cluster-state existing, or run `{self.etcdctl} member remove {member_id:x}`",
+            IF_STARTED_AS_NEW,
+        ]
 
     def quorum_advice(self, *, with_addresses: bool = True) -> AdviceAndNodesToStart:
         """Return advice on how to regain a quorum, and the names of the members to start or resume."""

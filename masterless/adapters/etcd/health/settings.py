@@ -28,11 +28,10 @@ def check_settings(poll: PollResult) -> Iterator[CandidateFinding]:
             difference.describe(),
             difference.deviating_nodes,
             alarm=False,
-            next_step=f"give all members the largest {_QUOTA}, and restart one member at a time",
             short_cause=f"{_QUOTA} differs",
             short_step=f"set the same {_QUOTA} on all members",
             subcode="settings-differ",
-        )
+        ).with_steps([f"give all members the largest {_QUOTA}", "restart one member at a time"])
         yield CandidateFinding(finding)
 
 

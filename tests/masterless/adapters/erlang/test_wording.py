@@ -15,21 +15,21 @@ FINDINGS = {
     "mnesia split": [
         {
             "impact": "Mnesia is split into a@h b@h | c@h d@h, and each side has its own data",
-            "next_step": f"{EXPORT}; stop Mnesia on all nodes except those on the side to keep, then start it",
+            "next_step": f"{EXPORT}; stop Mnesia on all nodes except those on the side to keep; start Mnesia again where you stopped it",
             "short_step": EXPORT,
         }
     ],
     "mnesia split, disconnected": [
         {
             "impact": "Mnesia is split into a@h b@h | c@h d@h, and each side has its own data",
-            "next_step": f"{EXPORT}; once they are connected, stop Mnesia on all nodes except those on the side to keep, then start it",
+            "next_step": f"{EXPORT}; once the sides are connected, stop Mnesia on all nodes except those on the side to keep; start Mnesia again where you stopped it",
             "short_step": EXPORT,
         }
     ],
     "mnesia split, one side has a RAM table": [
         {
             "impact": "Mnesia is split into a@h b@h | c@h, and each side has its own data",
-            "next_step": f"{EXPORT}; stop Mnesia on all sides that lack sess, then start it",
+            "next_step": f"{EXPORT}; stop Mnesia on all sides that lack sess; start Mnesia again where you stopped it",
             "short_step": EXPORT,
         },
         {"impact": "Reads and writes of sess fail on a@h and b@h", "cause": "only c@h has it"},
@@ -37,7 +37,7 @@ FINDINGS = {
     "mnesia split, both sides have RAM tables": [
         {
             "impact": "Mnesia is split into a@h b@h | c@h, and each side has its own data",
-            "next_step": f"{EXPORT}; run mnesia:dump_tables([cart]) on a@h and mnesia:dump_tables([sess]) on c@h, stop Mnesia on all sides but one, then start it",
+            "next_step": f"{EXPORT}; run mnesia:dump_tables([cart]) on a@h and mnesia:dump_tables([sess]) on c@h; stop Mnesia on all sides but one; start Mnesia again where you stopped it",
             "short_step": EXPORT,
         },
         {"impact": "Reads and writes of sess fail on a@h and b@h", "cause": "only c@h has it"},
@@ -45,7 +45,7 @@ FINDINGS = {
     "mnesia split, one side has a disk table": [
         {
             "impact": "Mnesia is split into a@h b@h | c@h, and each side has its own data",
-            "next_step": f"{EXPORT}; stop Mnesia on all nodes except those on the side to keep, then start it",
+            "next_step": f"{EXPORT}; stop Mnesia on all nodes except those on the side to keep; start Mnesia again where you stopped it",
             "short_step": EXPORT,
         },
         {"impact": "Reads and writes of sess fail on a@h and b@h", "cause": "only c@h has it"},
@@ -112,7 +112,7 @@ FINDINGS = {
     "newest copies dead and stopped": [
         {
             "impact": "Reads and writes of quiz fail",
-            "next_step": "start d@h, start Mnesia on c@h",
+            "next_step": "start d@h; start Mnesia on c@h",
             "short_step": "start d@h",
         }
     ],
@@ -133,7 +133,7 @@ FINDINGS = {
         {
             "impact": "Reads and writes of sess fail",
             "cause": "sess was only in memory there",
-            "next_step": "start d@h, and repopulate it",
+            "next_step": "start d@h; repopulate sess",
         }
     ],
     "no table majority": [
@@ -226,7 +226,7 @@ FINDINGS = {
         {
             "impact": "Mnesia reads and writes fail",
             "cause": "it is not running on any node",
-            "next_step": "mnesia:start() on a@h and b@h",
+            "next_step": "run mnesia:start() on a@h and b@h",
         }
     ],
     "mnesia stopped without a schema": [
@@ -346,20 +346,20 @@ FINDINGS = {
     "application gave up": [
         {
             "impact": "`quiz` has stopped on b@h; a@h, c@h and d@h still run it",
-            "next_step": "application:ensure_all_started(quiz) on b@h",
+            "next_step": "run application:ensure_all_started(quiz) on b@h",
         }
     ],
     "application stopped": [
         {
             "impact": "`quiz` has stopped on b@h; a@h, c@h and d@h still run it",
-            "next_step": "application:ensure_all_started(quiz) on b@h",
+            "next_step": "run application:ensure_all_started(quiz) on b@h",
         }
     ],
     "application runs nowhere": [
         {
             "impact": "No node runs `quiz` any more",
             "cause": "it has stopped on a@h and b@h",
-            "next_step": "application:ensure_all_started(quiz) there",
+            "next_step": "run application:ensure_all_started(quiz) there",
         }
     ],
     "application starting": [
@@ -372,7 +372,7 @@ FINDINGS = {
         {
             "impact": "`quiz` is not running on b@h",
             "cause": "a@h, c@h and d@h run it",
-            "next_step": "application:ensure_all_started(quiz) there",
+            "next_step": "run application:ensure_all_started(quiz) there",
         }
     ],
 }

@@ -202,11 +202,10 @@ def _stopped_finding(node: NodeId, services: list[_Service]) -> Finding:
         f"{subject} stopped on {node}",
         "the node no longer takes part",
         (node,),
-        next_step=f"find the crash in the log, and then start {pronoun} again",
         short=f"`{services[0].name}` has stopped on {node}",
         short_step="check the log",
         subcode="shared-service-stopped",
-    )
+    ).with_steps(["find the crash in the log", f"start {pronoun} again"])
 
 
 def _missing_finding(node: NodeId, services: list[_Service]) -> Finding:
