@@ -13,7 +13,7 @@ from cluster.observe.health.next_steps import full_finding_text
 from cluster.observe.health.verdict import verdict
 from cluster.observe.sources.live import now_us
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import log_source_label
+from cluster.observe.view.format import capitalized, log_source_label
 from cluster.observe.view.model import ClusterView, EventLine
 from cluster.observe.wording.layout import format_time
 from cluster.runtime.node_log import BoundedLogFile
@@ -121,7 +121,8 @@ class AdviceLog:
         current = {(NUMBERS.sub("N", step.text), frozenset(step.nodes)) for step in steps}
         if not current <= self._previous:
             for step in steps:
-                self._print_note(step.text)
+                for action in step.actions:
+                    self._print_note(action)
         self._previous = current
 
 
@@ -130,7 +131,14 @@ def _steps_of_alarms(view: ClusterView, now: int) -> list[AdviceStep]:
     if engine_info(view) is not None:
         return []
     alarms = (each for each in assess_health(view, now).alarms if each.cause and each.next_step)
-    return [AdviceStep(f"{full_finding_text(view, each)}.", nodes=each.nodes) for each in alarms]
+    steps: list[AdviceStep] = []
+    for alarm in alarms:
+        parts = [f"{full_finding_text(view, alarm)}."]
+        if len(alarm.steps) > 1:
+            parts = [f"{full_finding_text(view, alarm.with_steps(()))}."]
+            parts += [f"{capitalized(step)}." for step in alarm.steps]
+        steps.append(AdviceStep.of_parts(parts, (), "", alarm.nodes))
+    return steps
 
 
 def _end_of_start(view: ClusterView, now: int) -> float:

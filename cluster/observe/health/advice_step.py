@@ -33,6 +33,20 @@ class AdviceStep(NamedTuple):
     """The nodes whose clients can lose acknowledged writes, according to the step's warning."""
     is_destructive: bool = False
     """Whether the step gives up data."""
+    parts: tuple[str, ...] = ()
+    """The actions from which `of_parts` has built `text`. Read them through `actions`."""
+
+    @classmethod
+    def of_parts(
+        cls, parts: Sequence[str], shorter: tuple[str, ...], action: Action, nodes: Sequence[NodeId]
+    ) -> AdviceStep:
+        """Return a repair of several actions, which are ranked and hidden together."""
+        return cls(" ".join(parts), shorter, action=action, nodes=nodes, parts=tuple(parts))
+
+    @property
+    def actions(self) -> tuple[str, ...]:
+        """The text, with one item for each action."""
+        return self.parts or (self.text,)
 
 
 class Case(NamedTuple):
@@ -71,10 +85,10 @@ class Case(NamedTuple):
 
 
 def own_steps(case: Case) -> Iterator[AdviceStep]:
-    """Yield the `next_step` of each finding that has one."""
+    """Yield the steps of each finding."""
     for finding in case.findings:
-        if finding.next_step:
-            yield AdviceStep(f"{capitalized(finding.next_step)}.", repeats_notice=True)
+        for step in finding.steps:
+            yield AdviceStep(f"{capitalized(step)}.", repeats_notice=True)
 
 
 def applicable_steps(steps: Iterable[AdviceStep]) -> list[AdviceStep]:

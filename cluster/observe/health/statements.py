@@ -78,7 +78,7 @@ def build_alarm(
     *,
     impact: str,
     cause: str,
-    next_step: str,
+    next_step: str = "",
     short_text: str,
     short_step: str,
     link_screen: str = "",

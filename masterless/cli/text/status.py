@@ -99,15 +99,15 @@ def printed_advice(steps: Sequence[AdviceStep]) -> Sequence[AdviceStep]:
 
 def with_applicable_advice(report: Status, view: ClusterView, now: int) -> Status:
     """Prepare a report for `status_text`, whose advice never begins with a last resort."""
-    return replace(report, advice=[step.text for step in printed_advice(advice_steps(view, now))])
+    steps = printed_advice(advice_steps(view, now))
+    return replace(report, advice=[action for step in steps for action in step.actions])
 
 
 def _advice_lines(report: Status, already_printed: str) -> list[str]:
     """Return the lines that follow the verdict: the causes and the steps that it lacks."""
-    if report.architecture is not None:
-        own_steps = [f"{each.text}." for each in report.reasons if each.cause and each.next_step]
-        return [step_line(step) for step in (*own_steps, *report.advice)]
     names = {node.name for node in report.nodes}
+    if report.architecture is not None:
+        return _masterless_advice_lines(report, names)
     printed = already_printed.casefold()
     lines: list[str] = []
     for reason in report.reasons:
@@ -118,6 +118,21 @@ def _advice_lines(report: Status, already_printed: str) -> list[str]:
         if notice.steps and any(part.casefold() not in printed for part in parts):
             lines += _reason_lines(notice, names)
     return lines
+
+
+def _masterless_advice_lines(report: Status, node_names: Container[str]) -> list[str]:
+    """Return each problem that has its own steps, followed by the advice for the whole cluster."""
+    advice = [step_line(step) for step in report.advice]
+    lines: list[str] = []
+    for reason in report.reasons:
+        if not (reason.cause and reason.steps):
+            continue
+        if len(reason.steps) == 1:
+            lines.append(step_line(f"{reason.text}."))
+            continue
+        problem, *steps = _reason_lines(reason, node_names)
+        lines += [step_line(problem), *(step for step in steps if step not in advice)]
+    return [*lines, *advice]
 
 
 def _format_outage_prediction(report: Status) -> list[str]:
@@ -147,7 +162,6 @@ def _format_outage_prediction(report: Status) -> list[str]:
         lines.append(f"{label}: {each.text}; {needs}.")
     lines += dict.fromkeys(f"{note}." for each in prediction.failures for note in each.notes)
     lines += [f"A failover would briefly interrupt {each}." for each in prediction.failovers]
-    lines = truncate_lines(lines, "line", "status --json")
     lines += [f"{text}." for text in prediction.data_risks]
     risks = {notice.impact for notice in report.notices if notice.word == "caveat"}
     lines += [f"Warning: {text}." for text in prediction.warnings if text in risks]

@@ -144,18 +144,20 @@ def _diverged_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -> F
     list_states = own_command("room", operands=(address, example, "states"))
     resolve = own_command("room", operands=(address, example, "resolve", "ID"))
     subject = f"{'Room' if count == 1 else 'Rooms'} {_format_example_names(rooms, count)}"
+    steps = [
+        f"run {list_states} to see the cause and the states",
+        f"either correct `merge` and open the room again, or keep only one state with {resolve}",
+    ]
     return build_alarm(
         "application-stopped",
         "room-diverged",
         sorted_nodes(affected),
         impact=f"{subject} {'has' if count == 1 else 'have'} diverged, and {'rejects' if count == 1 else 'reject'} every call",
         cause=f"{'it has' if count == 1 else 'each has'} several states that cannot be merged",
-        next_step=f"run {list_states} to see the cause and the states. Then either correct `merge` "
-        f"and open the room again, or keep only one state with {resolve}",
         short_text=f"{subject} {'has' if count == 1 else 'have'} diverged",
         short_step=f"{list_states} shows why",
         link_screen="rooms",
-    )
+    ).with_steps(steps)
 
 
 def _blocked_rooms_alarm(reports: _RoomCodeByNode) -> Finding | None:
@@ -165,17 +167,20 @@ def _blocked_rooms_alarm(reports: _RoomCodeByNode) -> Finding | None:
     names = sorted_nodes(affected)
     rooms, count = _distinct_rooms((code.blocked, code.blocked_count) for code in affected.values())
     subject = counted(count, "room without `merge` rejects", "rooms without `merge` reject")
+    steps = [
+        "start or reconnect the absent nodes",
+        "if data was reported lost, resolve that too",
+    ]
     return build_alarm(
         "application-stopped",
         "room-lacks-majority",
         names,
         impact=f"{subject} calls on {joined(names)}",
         cause=f"most replicas of {_format_example_names(rooms, count)} are unavailable there",
-        next_step="start or reconnect the absent nodes. If data was reported lost, resolve that too",
         short_text=f"{subject} calls",
         short_step="start or reconnect the absent nodes",
         link_screen="rooms",
-    )
+    ).with_steps(steps)
 
 
 def _worker_failure_alarm(reports: _RoomCodeByNode) -> Finding | None:

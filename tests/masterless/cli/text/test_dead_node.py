@@ -151,16 +151,21 @@ def test_advice_for_a_running_node_that_refuses_connections_points_to_its_log() 
     cluster = cluster_after("kill")
     cluster.simulation.run(10)
     step = advice_steps(cluster.view_from(ALL), cluster.now)[0]
-    assert "If it is running, check that log" in step.text
+    assert "If n1 is already running, check its log" in step.text
 
 
 @pytest.mark.slow
 def test_dead_node_has_one_printed_step_for_each_action(monkeypatch, capsys) -> None:
     cluster = cluster_after("kill")
-    printed, steps = printed_advice(monkeypatch, capsys, cluster.view_from(ALL), cluster.now)
-    restart, lost, forget = steps
+    view = cluster.view_from(ALL)
+    _, (restart, lost, forget) = printed_advice(monkeypatch, capsys, view, cluster.now)
     assert ("restart" in restart, "lost its disk" in lost, "forget" in forget) == (True,) * 3
-    assert printed == steps
+    masterless.main(["status", "127.0.0.1:1"])
+    bullets = [" ".join(text.split()) for text in capsys.readouterr().out.split("\n- ")[1:]]
+    assert len(bullets) == 5
+    assert " ".join(bullets[:3]) == restart
+    assert bullets[3] == lost
+    assert bullets[4].startswith(forget)
 
 
 @pytest.mark.slow

@@ -73,4 +73,4 @@ def test_advice_is_printed_once_for_each_failure() -> None:
     for step in (("kill", "n3"), 1, ("start", "n3"), ("kill", "n3")):
         observer.play([step, 3])
         log.print_changes(observer.status(), observer.now)
-    assert lines.count(advice_steps(observer.status(), observer.now)[0].text) == 2
+    assert lines.count(advice_steps(observer.status(), observer.now)[0].actions[0]) == 2

@@ -12,7 +12,7 @@ from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import info_finding, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
-from cluster.observe.view.format import capitalized, joined, with_verb
+from cluster.observe.view.format import joined, with_verb
 from cluster.observe.view.model import NodeView
 from cluster.observe.wording.commands import PLACEHOLDER, own_command
 from cluster.values.members import NodeId, natural_sort_key
@@ -62,13 +62,13 @@ def check_seeds(assessment: Assessment) -> Iterator[Finding]:
         f"{other.name} is in another cluster",
         subcode="former-seed" if other.has_former_address else "seed",
     )
-    step = (
+    steps = [
         "to keep the clusters separate, remove the address from --join, restart that node, and run "
         f"{own_command('forget', '--accept-loss', '--at', PLACEHOLDER)} on each cluster"
-    )
+    ]
     if assessment.architecture in ("masterless", "primary"):
-        step = f"to merge the clusters and their data, {_join_step(other, reporter)}. {capitalized(step)}"
-    yield replace(finding, next_step=step, summary=finding.impact)
+        steps.insert(0, f"to merge the clusters and their data, {_join_step(other, reporter)}")
+    yield replace(finding.with_steps(steps), summary=finding.impact)
 
 
 def _join_step(other: OtherClusterNode, reporter: NodeView) -> str:
@@ -104,17 +104,19 @@ def _same_members(separation: _Separation, *, can_merge: bool) -> Finding:
     subject = with_verb(names, "is", "are")
     impact = f"{subject} in a different cluster from {joined(separation.reporter_names)}"
     cause = "both clusters use the same node names and addresses, and each lacks the other's writes"
-    step = f"keep all data directories, and check {other.name} at {other.http_address}. "
+    steps = [f"keep all data directories, and check {other.name} at {other.http_address}"]
     if can_merge:
-        step += f"To merge the data, {_join_step(other, separation.reporters[0])}. "
+        steps.append(f"to merge the data, {_join_step(other, separation.reporters[0])}")
     else:
-        step += f"To keep the data of both clusters, follow {_MANUAL}. "
-    step += (
-        "To keep only one cluster's data instead, stop the other cluster, and run "
+        steps.append(f"to keep the data of both clusters, follow {_MANUAL}")
+    steps.append(
+        "to keep only one cluster's data instead, stop the other cluster, and run "
         f"{own_command('forget', '--accept-loss', '--at', PLACEHOLDER)} on the remaining one"
     )
     if can_merge:
-        step += ". To reuse a stopped node, give it a new data directory and --join a running node"
+        steps.append(
+            "to reuse a stopped node, give it a new data directory and --join a running node"
+        )
     return Finding(
         "other-cluster",
         impact,
@@ -123,9 +125,8 @@ def _same_members(separation: _Separation, *, can_merge: bool) -> Finding:
         subcode="same-members",
         summary=f"{impact}: {cause}",
         short=f"{subject} in another cluster",
-        next_step=step,
         short_step="keep all data directories",
-    )
+    ).with_steps(steps)
 
 
 def _founded_twice(separation: _Separation) -> Finding:

@@ -105,14 +105,14 @@ def _with_next_step(assessment: Assessment, alarm: Finding) -> Finding:
         for verb, names in (("resume", paused), ("start", exited)):
             if names:
                 steps.append(f"{verb} {joined(names)}")
-        return replace(alarm, next_step=" and ".join(steps))
+        return alarm.with_steps(steps)
     is_explained = any(finding.alarm for finding in view.adapter_findings)
     if alarm.subcode != "dead" or not assessment.is_external or is_explained:
         return alarm
     # A stopped process, a paused one and a blocked link look alike from here.
     first_step = f"check the process and the log of {joined(alarm.nodes)}"
-    step = f"{first_step}; if the process is running, test the connection from a peer"
-    return replace(alarm, next_step=step, first_step=first_step)
+    steps = [first_step, "if the process is running, test the connection from a peer"]
+    return replace(alarm.with_steps(steps), first_step=first_step)
 
 
 def member_state_text(state: str, names: list[NodeId], max_names: int | None = None) -> str:
@@ -163,9 +163,9 @@ def keeper_advice(case: Case) -> list[AdviceStep]:
         return list(_restart_advice(assessment, keepers))
     directory = singular_or_plural(keepers, "its data directory", "their data directories")
     start = f"Start {joined(keepers, len(keepers))} with {directory}."
-    text = f"{start} If a node is already running, check its log and the network."
-    shorter = (text, start, f"Start {joined(keepers)}.")
-    return [AdviceStep(text, shorter, action="restart", nodes=keepers)]
+    parts = [start, "If a node is already running, check its log and the network."]
+    shorter = (" ".join(parts), start, f"Start {joined(keepers)}.")
+    return [AdviceStep.of_parts(parts, shorter, "restart", keepers)]
 
 
 def absence_advice(case: Case) -> Iterator[AdviceStep]:
@@ -275,9 +275,15 @@ def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[
     if silent := [n for n in lost if assessment.diagnoses[n] == "silent" or n in fading]:
         check = "Check the host and the network of"
         restart = f"Restart a stopped node {_HOW_TO_RESTART}."
-        text = f"{check} {_with_addresses(view, silent)}. {restart}"
-        shorter = (text, f"{check} {joined(silent)}. {restart}", f"{check} {joined(silent)}.")
-        yield AdviceStep(text, shorter, action="check-host", nodes=silent)
+        full, brief = f"{check} {_with_addresses(view, silent)}.", f"{check} {joined(silent)}."
+        subject = singular_or_plural(silent, silent[0], "a node")
+        parts = [
+            full,
+            f"If {subject} has stopped, restart it with the same data directory.",
+            f"If {subject} doesn't return, read its log.",
+        ]
+        shorter = (f"{full} {restart}", f"{brief} {restart}", brief)
+        yield AdviceStep.of_parts(parts, shorter, "check-host", silent)
     others = [name for name in lost if name not in silent]
     if exited := [name for name in others if _restart_command(assessment, name)]:
         command, names = _restart_command(assessment, exited[0]), _exited_nodes_of_up(assessment)
@@ -321,6 +327,7 @@ def _exited_nodes_of_up(assessment: Assessment) -> Sequence[NodeId]:
 def _restart_step(view: ClusterView, lost: Sequence[NodeId], launcher: Launcher) -> AdviceStep:
     names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "each node"
     shorter: tuple[str, ...] = ()
+    checks: list[str] = []
     match launcher:
         case "demo":
             step = "press s in the demo's own terminal"
@@ -342,13 +349,20 @@ def _restart_step(view: ClusterView, lost: Sequence[NodeId], launcher: Launcher)
                 _with_addresses(view, lost),
                 "If it is running, check that log and the firewall",
             )
-            step = f"restart {pronoun} {_HOW_TO_RESTART}. {firewall}"
+            step = f"restart {pronoun} with the same data directory"
+            subject = singular_or_plural(lost, lost[0], "a node")
+            checks = [
+                f"If {subject} doesn't return, read its log.",
+                f"If {subject} is already running, check its log and the firewall.",
+            ]
             each = "" if len(lost) == 1 else "each of "
             shorter = (
                 f"Restart {each}{names} {_HOW_TO_RESTART}. {firewall}.",
                 f"Restart {each}{joined(lost)} {_HOW_TO_RESTART}.",
             )
-    return AdviceStep(f"To bring {names} back, {step}.", shorter, action="restart", nodes=lost)
+    return AdviceStep.of_parts(
+        [f"To bring {names} back, {step}.", *checks], shorter, "restart", lost
+    )
 
 
 def _replacement_advice(

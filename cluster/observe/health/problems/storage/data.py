@@ -131,10 +131,10 @@ def check_new_cluster(assessment: Assessment) -> Iterator[Finding]:
         return
     impact = f"Earlier writes are missing on {joined(names)}"
     cause = f"they restarted empty and formed a cluster without {joined(others)}"
-    step = f"keep the data of {joined(others)}"
+    steps = [f"keep the data of {joined(others)}"]
     if assessment.architecture in ("masterless", "primary"):
         body = f'{{"command": "join", "address": "{assessment.view.nodes[others[0]].gossip}"}}'
-        step += f". To merge the clusters, send `{body}` to POST /command on {names[0]}"
+        steps.append(f"to merge the clusters, send `{body}` to POST /command on {names[0]}")
     yield Finding(
         "data-lost",
         impact,
@@ -142,22 +142,24 @@ def check_new_cluster(assessment: Assessment) -> Iterator[Finding]:
         names,
         subcode="new-cluster",
         summary=f"{impact}: {cause}",
-        next_step=step,
-    )
+    ).with_steps(steps)
 
 
 def check_emptied_nodes(assessment: Assessment) -> Iterator[Finding]:
     """Report the nodes that were seen to lose their data, and that behave as a new cluster."""
     if assessment.has_lost_every_disk:
         impact, cause = "All earlier writes are lost", "the cluster restarted without its data"
+        steps = [
+            "find the original data or a backup",
+            "once you have that data, stop all nodes and restart them with it, which discards newer writes",
+        ]
         yield Finding(
             "data-lost",
             impact,
             cause,
             subcode="all-disks",
             summary=f"{impact}: {cause}",
-            next_step="find the original data or a backup, and then stop all nodes and restart them with it, which discards newer writes",
-        )
+        ).with_steps(steps)
         return
     for side in assessment.sides:
         if side.is_emptied and side.service == "writes":
