@@ -117,6 +117,10 @@ RAFT_METRICS: Final[tuple[Term, ...]] = (
     REPLICAS_MAX,
 )
 """Arguments that select each replica's name, last index and commit index before RabbitMQ 3.13."""
+APPLIED_INDEX: Final[tuple[Term, ...]] = ((Atom("erlang"), Atom("is_tuple"), []), 500)
+"""The arguments of `ra:local_query`, after the process, for a query that copies no state. The
+response to every query includes the index of the last entry that the replica has applied.
+"""
 RAFT_GROUPS: Final[tuple[Term, ...]] = (
     Atom("ra_leaderboard"),
     [((name, _ANY, _ANY), [], [Atom("$_")]) for name in (KHEPRI, STREAM_COORDINATOR)],

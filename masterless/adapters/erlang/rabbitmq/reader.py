@@ -31,6 +31,7 @@ from masterless.adapters.erlang.rabbitmq.state import (
     Alarm,
     Broker,
     Impairment,
+    LogPosition,
     MetadataStore,
     Phase,
     ReplicaSet,
@@ -185,10 +186,10 @@ class _BrokerReader:
         if not local:
             return broker
         broker = broker._replace(non_voters=await self._read_non_voters(local))
-        return await self._with_positions(broker, has_streams=bool(streams))
+        return await self._with_positions(broker, local)
 
-    async def _with_positions(self, broker: Broker, *, has_streams: bool) -> Broker:
-        """Add the position of each local replica. No replica's process is involved."""
+    async def _with_positions(self, broker: Broker, local: list[ReplicaSet]) -> Broker:
+        """Add the position of each local replica."""
         at, is_delayed = clock.now(), self._series < _FIRST_WITH_KHEPRI
         if is_delayed:
             (response,) = await self._call([RemoteCall("ets", "select", match_specs.RAFT_METRICS)])
@@ -196,12 +197,27 @@ class _BrokerReader:
         else:
             rows = await self._run_program(RAFT_POSITIONS)
         positions = self._parse_rows(_REPLICAS, rows, parse_log_position)
-        if has_streams:
+        if is_delayed and any(each.kind == "stream coordinator" for each in local):
+            positions += await self._read_coordinator_position()
+        if any(each.kind == "stream" for each in local):
             rows = await self._run_program(STREAM_POSITIONS)
             positions += self._parse_rows(_STREAMS, rows, parse_log_position)
         return broker._replace(
             positions=dict(positions), read_at=at, has_delayed_positions=is_delayed
         )
+
+    async def _read_coordinator_position(self) -> list[tuple[str, LogPosition]]:
+        """Ask the stream coordinator's local replica for its position, because it refreshes its row
+        in `ra_metrics` only every 30 seconds. Return an empty list if it doesn't respond.
+        """
+        server = (STREAM_COORDINATOR, Atom(self._node))
+        call = RemoteCall("ra", "local_query", (server, *match_specs.APPLIED_INDEX))
+        response: object = (await self._call([call]))[0]
+        match response:
+            case ("ok", ((int(applied), _), _), _):
+                return [(str(STREAM_COORDINATOR), LogPosition(applied, applied))]
+            case _:
+                return []
 
     async def _run_program(self, program: Term) -> object:
         response: object = (await self._call([eval_program_call(program, [])]))[0]

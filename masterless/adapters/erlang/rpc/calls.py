@@ -278,7 +278,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("rabbit", "is_running", 0): ANYTHING,
     ("rabbit", "is_booting", 0): ANYTHING,
     ("ra", "member_overview", 2): ANYTHING,
-    ("ra", "local_query", 3): (rabbitmq.QUORUM_LENGTH,),
+    ("ra", "local_query", 3): (rabbitmq.QUORUM_LENGTH, rabbitmq.APPLIED_INDEX),
     ("ranch_server", "count_connections", 1): ANYTHING,
     ("ranch_server", "get_connections_sups", 1): ANYTHING,
     ("rabbit_alarm", "get_alarms", 1): ((ALARMS_TIMEOUT_MS,),),

@@ -61,7 +61,10 @@ def test_allowlist_contains_no_mutating_call() -> None:
         ("osiris_server_sup", "which_children", 1_000),
         (("info", ["messages_ready"]), 1_000),
     )
-    assert ALLOWED["ra", "local_query", 3] == ((("rabbit_fifo", "overview", []), 1_000),)
+    assert ALLOWED["ra", "local_query", 3] == (
+        (("rabbit_fifo", "overview", []), 1_000),
+        (("erlang", "is_tuple", []), 500),
+    )
     assert not {function for _, function, _ in ALLOWED.keys() - {listing}} & CHANGING
     questions = [q for q in vars(asking).values() if isinstance(q, RemoteCall)]
     assert len(questions) >= 10

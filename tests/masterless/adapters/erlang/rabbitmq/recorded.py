@@ -28,7 +28,7 @@ Responses = dict[str, str]
 """The hexadecimal encoding of each response of one node, by call. Failed calls are omitted."""
 
 
-def _key(call: RemoteCall) -> str:
+def call_key(call: RemoteCall) -> str:
     """Return the key under which a call's response is recorded. A checksum replaces long arguments,
     such as match specifications.
     """
@@ -45,7 +45,7 @@ async def record_node(node: ErlangNode) -> Responses:
         results = await node.call(requests)
         for request, result in zip(requests, results, strict=True):
             if not isinstance(result, NoAnswer):
-                responses[_key(request)] = encode_term(result).hex()
+                responses[call_key(request)] = encode_term(result).hex()
         return results
 
     await ask(_NODE_CALLS)
@@ -68,7 +68,7 @@ async def replay_node(name: str, responses: Responses):
 
     async def ask(requests: list[RemoteCall]) -> list[CallResult]:
         assert all(map(calls.is_call_allowed, requests))
-        encoded = (responses.get(_key(request)) for request in requests)
+        encoded = (responses.get(call_key(request)) for request in requests)
         return [decode_term(bytes.fromhex(raw), 0)[0] if raw else NO_ANSWER for raw in encoded]
 
     connected, running = await ask(_NODE_CALLS)

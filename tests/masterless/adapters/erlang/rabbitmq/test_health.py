@@ -12,6 +12,11 @@ from masterless.adapters.erlang.dist.terms import Atom, Map, Pid, encode_term
 from masterless.adapters.erlang.health.versions import version_notices
 from masterless.adapters.erlang.node_details import NodeResponses
 from masterless.adapters.erlang.rabbitmq.full_queues import read_full_queues
+from masterless.adapters.erlang.rabbitmq.match_specs import (
+    APPLIED_INDEX,
+    RAFT_METRICS,
+    STREAM_COORDINATOR,
+)
 from masterless.adapters.erlang.rabbitmq.state import (
     FullQueue,
     LogPosition,
@@ -21,9 +26,11 @@ from masterless.adapters.erlang.rabbitmq.state import (
 )
 from masterless.adapters.erlang.rabbitmq.tenant_limits import read_localhost_users, read_permissions
 from masterless.adapters.erlang.replies import UnreachableNodes
+from masterless.adapters.erlang.rpc.calls import RemoteCall
 from masterless.adapters.erlang.runtime_state import DistributionSettings, GlobalLock
 from tests.masterless.adapters.erlang.rabbitmq.brokers import MQ1, MQ2, MQ3, NAMES
 from tests.masterless.adapters.erlang.rabbitmq.recorded import (
+    call_key,
     evidence_for,
     findings_for,
     load,
@@ -440,6 +447,30 @@ async def test_replica_that_has_not_stored_old_entries_is_behind(log):
         later[name] = with_broker(state, positions=positions, read_at=6_000_000)
     assert replicas_in_state(evidence_for(first), "behind") == []
     assert [each.node for each in replicas_in_state(evidence_for(first, later), "behind")] == [MQ3]
+
+
+@pytest.mark.parametrize(
+    ("listed", "applied", "behind"),
+    [(11, 50, []), (11, 11, [MQ3]), (11, None, [MQ3]), (50, None, [])],
+)
+async def test_stream_coordinator_is_asked_because_its_row_can_be_old(listed, applied, behind):
+    first, later = {}, {}
+    for name, responses in load("healthy").items():
+        in_table, index = (listed, applied) if name == MQ3 else (50, 50)
+        server = (STREAM_COORDINATOR, Atom(name))
+        table = rows((STREAM_COORDINATOR, in_table, in_table))
+        reply = (
+            (Atom("ok"), ((index, 1), Atom("true")), server) if index else (Atom("timeout"), server)
+        )
+        for call, response in (
+            (RemoteCall("ets", "select", RAFT_METRICS), table),
+            (RemoteCall("ra", "local_query", (server, *APPLIED_INDEX)), reply),
+        ):
+            responses[call_key(call)] = encode_term(response).hex()
+        state, _ = await replay_node(name, responses)
+        first[name] = with_broker(state, read_at=0)
+        later[name] = with_broker(state, read_at=9_000_000)
+    assert [each.node for each in replicas_in_state(evidence_for(first, later), "behind")] == behind
 
 
 async def test_pause_minority_counts_nodes_whose_broker_is_stopped():
