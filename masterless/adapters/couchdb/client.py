@@ -27,6 +27,7 @@ from cluster.values.members import Address, NodeId
 from cluster.values.observer.observed import PeerTraffic, SkippedCheck
 from masterless.adapters.couchdb.copies import ReplicaState, Shard, truncated_replica
 from masterless.adapters.couchdb.replies import (
+    COUNTER_OR_NULL,
     ChangeFeed,
     Checkpoints,
     CounterValue,
@@ -229,9 +230,9 @@ class CouchClient:
             self._bad_placement = members.first_invalid_zone_rule(placement)
 
     async def _update_timeouts(self) -> None:
-        counter = await self._get_json(_WORKER_TIMEOUTS, CounterValue)
+        counter: CounterValue | None = await self._get_json(_WORKER_TIMEOUTS, COUNTER_OR_NULL)
         self._timeouts = self._timeout_counter.update(
-            counter.value, started_at=self._started_at, now=clock.now()
+            0 if counter is None else counter.value, started_at=self._started_at, now=clock.now()
         )
 
     async def _update_split_jobs(self) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import Final
+from typing import Any, Final
 
 from msgspec import Raw, Struct
 
@@ -91,6 +91,10 @@ class CounterValue(Struct, frozen=True):
     """One counter in `_stats`. It starts at 0 when the node starts."""
 
     value: int
+
+
+COUNTER_OR_NULL: Final[Any] = CounterValue | None
+"""The type of a response from `_stats`, which is null until the node first collects its statistics."""
 
 
 class FileSizes(Struct, frozen=True):

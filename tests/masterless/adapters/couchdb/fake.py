@@ -72,7 +72,8 @@ class FakeNode:
     """
     connected_after: dict[NodeId, int] = field(default_factory=dict[NodeId, int])
     """Number of packets that the node had sent when its current connection to a peer was opened."""
-    timeouts: int = 0
+    timeouts: int | None = 0
+    """None until the node first collects its statistics."""
     started_at: float = 0.0
     """Start time of the node on the monotonic clock."""
     requests: list[str] = field(default_factory=list[str])
@@ -196,6 +197,8 @@ class FakeCluster:
                 uptime = int(monotonic() - node.started_at)
                 return 200, RECORDED["system"] | {"distribution": peers, "uptime": uptime}
             case ["_stats", "fabric", "worker", "timeouts"]:
+                if node.timeouts is None:
+                    return 200, None
                 return 200, {"value": node.timeouts, "type": "counter"}
             case ["_config", section]:
                 return 200, ({"chttpd_auth": {"secret": "shared"}} | node.config).get(section, {})

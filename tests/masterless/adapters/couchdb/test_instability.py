@@ -65,3 +65,12 @@ async def test_single_status_mentions_the_timeouts_of_a_young_node(
     seen = await inspector.settled()
     assert instabilities(seen) == [("timeouts-earlier", C2)] * is_recent
     assert seen.status.fine
+
+
+async def test_node_that_has_not_collected_its_statistics_yet_is_verified(
+    cluster: FakeCluster, inspector: Inspector
+) -> None:
+    cluster.nodes[C2].timeouts = None
+    seen = await inspector.settled()
+    assert seen.status.fine
+    assert not instabilities(seen)
