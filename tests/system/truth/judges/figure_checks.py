@@ -61,7 +61,7 @@ def painted_figures(scene: Scene, size: tuple[int, int]) -> Iterator[Painted]:
         for source, quantity, pattern in _PATTERNS:
             for match in re.finditer(pattern, text):
                 yield Painted(screen, source, quantity, _value(*match.groups()))
-    source = CLIENTS if "clients' writes" in texts["metrics"] else ALL
+    source = CLIENTS if "workload's writes" in texts["metrics"] else ALL
     for word, number in re.findall(rf" (saved|served|failed) {_NUMBER} +│", texts["metrics"]):
         yield Painted("metrics", source, word, _value(number))
     for label in ("ops/s", "hints"):
