@@ -84,6 +84,7 @@ def test_main_talk_leaves_ten_minutes_for_questions() -> None:
     assert road().seconds == SLOT_S
 
 
+@pytest.mark.slow
 def test_guides_short_selection_fits_its_slot_and_stands_alone() -> None:
     guide = (BUNDLED_DECK.parents[2] / "docs" / "guide" / "give-the-talk.md").read_text("utf-8")
     listed = re.search(r"skip_slide.* slides ([\d, ]+ and \d+)", guide)[1]

@@ -90,6 +90,7 @@ def test_gauge_and_status_report_the_same_problem(code):
         assert knows_of_alarm(snapshots[0].payload) == any(each.alarm for each in findings)
 
 
+@pytest.mark.slow
 def test_room_that_several_nodes_report_counts_once():
     view = fold(ClusterView(), snapshots_with(REPORTS["room-diverged"]))
     (alarm,) = assess_health(view, view.at).alarms
@@ -101,6 +102,7 @@ def test_wait_to_rejoin_is_an_alarm_of_the_gauge():
     assert knows_of_alarm(snapshot.payload)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("step", "codes"), [("leave", {"founder-left"}), ("kill", set())])
 def test_absent_founder_is_an_alarm_of_the_gauge_and_of_status(step, codes):
     cluster = LateObserver(Schedule([4], nodes=3, architecture="majority"))

@@ -48,6 +48,7 @@ def test_new_data_directory_and_its_files_are_private(tmp_path: Path) -> None:
     assert mode(data.parent) == 0o777
 
 
+@pytest.mark.slow
 def test_crash_trace_and_its_copy_are_private(tmp_path: Path) -> None:
     # `CrashTrace` would replace the fault handler of the test process.
     program = """

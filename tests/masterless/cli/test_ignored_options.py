@@ -91,6 +91,7 @@ def test_a_pipe_has_no_theme(command: str, capsys: pytest.CaptureFixture[str]) -
     assert "--theme" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("peers", "warning_count"), [(["n1"], 1), ([], 0)])
 def test_healing_everywhere_reports_that_it_ignores_peers(
     peers: list[str],

@@ -81,6 +81,7 @@ def test_output_of_a_talk_replaces_only_its_own_kind(command):
     assert file.read_text() == "# My notes\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command", ["learn --export my.html", "demo --plain --for 1 --log my.html"]
 )

@@ -164,6 +164,7 @@ def resumed_run(*, is_injected: bool = True) -> Run:
     return run
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_injected", [True, False])
 def test_peers_that_reconnect_after_a_resume_get_no_incident(*, is_injected: bool) -> None:
     run = resumed_run(is_injected=is_injected)
@@ -185,6 +186,7 @@ def test_peers_that_reconnect_before_the_resumed_node_responds_get_no_incident()
     assert [each.subject for each in run.timeline.view.incidents] == [A]
 
 
+@pytest.mark.slow
 def test_peer_that_stays_disconnected_after_a_resume_gets_an_incident() -> None:
     run = resumed_run()
     disconnected_by = run.now

@@ -40,6 +40,7 @@ def test_stop_a_node_in_each_way(nodes: Deployment) -> None:
         nodes.check()
 
 
+@pytest.mark.slow
 @runs_on(*THREE_NODES)
 def test_leave_that_would_end_the_service_is_refused(nodes: Deployment) -> None:
     with pytest.raises(RequestError, match="too few members"):  # noqa: PT012
@@ -65,6 +66,7 @@ def test_stop_each_node_under_a_fixed_master(nodes: Deployment) -> None:
             nodes.check()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("order", ["n1 n2 n3", "n2 n1 n3", "n3 n2 n1"])
 @runs_on(*FIXED_MASTER)
 def test_all_nodes_stop_under_a_fixed_master(nodes: Deployment, order: str) -> None:
@@ -340,6 +342,7 @@ def test_accept_the_loss_of_a_replaced_disk(nodes: Deployment) -> None:
     assert nodes.wait_for_exit("n2") == "newer-disk"
 
 
+@pytest.mark.slow
 @runs_on(ONE_REPLICA._replace(profile="demo"), variants=[("demo", 8), ("demo", 64)])
 def test_node_returns_after_the_loss_of_its_partitions_was_accepted(nodes: Deployment) -> None:
     nodes.kill("n2")

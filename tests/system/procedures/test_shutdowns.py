@@ -89,6 +89,7 @@ def test_first_leaver_does_not_take_later_leaves_for_lost_disks():
     assert not any(cluster.snapshot_of(name).returned_empty for name in cluster.names)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restart", ["in-turn", "together", "kill"])
 @pytest.mark.parametrize(
     ("size", "remaining", "replicas", "stop"),

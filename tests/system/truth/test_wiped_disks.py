@@ -71,6 +71,7 @@ def test_wipe_is_not_called_a_kill(name: ScreenName) -> None:
     assert "killed" not in text
 
 
+@pytest.mark.slow
 def test_no_check_of_writes_is_ticked_after_data_loss() -> None:
     checks = check_read_write_guarantees(play(*WIPE).scene)
     assert checks

@@ -45,6 +45,7 @@ def test_different_tokens_get_different_roles() -> None:
     assert highlight_syntax(("a b",), "") == ([("a b", PLAIN)],)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("depth", FIXED)
 @pytest.mark.parametrize("palette", COLOURED)
 def test_every_syntax_colour_has_enough_contrast(palette: Palette, depth: ColourDepth) -> None:

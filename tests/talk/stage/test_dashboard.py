@@ -120,6 +120,7 @@ async def test_one_d_returns_from_a_selected_link_or_a_sheet() -> None:
             assert stage.app.dashboard is None, key
 
 
+@pytest.mark.slow
 async def test_q_after_the_dashboard_asks_however_late_or_often_it_is_pressed() -> None:
     async with open_stage() as stage:
         await stage.press("D")
@@ -148,6 +149,7 @@ async def test_cancelling_a_pending_dashboard_stays_on_the_slide_and_q_then_asks
         assert (stage.app.has_quit, stage.app.slide_scene().notice) == (False, QUIT_QUESTION)
 
 
+@pytest.mark.slow
 async def test_declining_to_quit_does_not_advance_the_slide() -> None:
     async with open_stage() as stage:
         await stage.press("D", "q", "q", "n")

@@ -129,6 +129,7 @@ async def test_links_are_hidden_until_the_slides_own_nodes_have_started() -> Non
     await talk.stop()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("suspended_s", "restarts"), [(3, False), (12, True)])
 async def test_long_suspension_restarts_a_measurement_of_real_links(
     suspended_s: int, restarts: bool, monkeypatch: pytest.MonkeyPatch

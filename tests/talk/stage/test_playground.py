@@ -71,6 +71,7 @@ async def test_reset_reopens_the_dashboard_on_the_chosen_cluster_with_the_same_t
         assert (architecture_of(stage.talk.view), len(stage.running)) == ("masterless", 4)
 
 
+@pytest.mark.slow
 async def test_reset_to_too_many_nodes_keeps_the_cluster() -> None:
     async with open_deck(DECK) as stage:
         await stage.press("D")
@@ -80,6 +81,7 @@ async def test_reset_to_too_many_nodes_keeps_the_cluster() -> None:
         assert "30" in dashboard.state.notice
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("start", "is_rehearsal"), [(1, False), (0, True)])
 async def test_reset_is_not_offered_on_another_slide_or_in_a_rehearsal(
     start: int, is_rehearsal: bool

@@ -108,6 +108,7 @@ async def test_z_replaces_the_panels_until_z_or_escape() -> None:
             assert (PANEL in user.screen()) == has_panels, keys
 
 
+@pytest.mark.slow
 async def test_help_and_the_footer_of_a_talk_name_the_shortcut() -> None:
     async with simulated_user((120, 36)) as user:
         assert "z enlarge" in picture(user, 80, 24, returns_to="slide 31").lines()[-1]

@@ -140,6 +140,7 @@ def test_each_waiting_arrow_selects_its_message(scenes: tuple[Scene, Scene]) -> 
     assert [target_at(frame, *head) for head in heads] == ["choice:0", "choice:1"]
 
 
+@pytest.mark.slow
 def test_the_menu_names_the_message_that_it_would_drop(scenes: tuple[Scene, Scene]) -> None:
     scene = replace(scenes[1], selected=next(iter(scenes[1].view.nodes)))
     menu = writable_dashboard()[0].action_menu

@@ -135,6 +135,7 @@ def test_next_cluster_has_the_chosen_shape_and_the_options_that_fit_it(command, 
     assert [LIGHT in arguments for arguments in (first, second, third)] == [False, True, True]
 
 
+@pytest.mark.slow
 def test_fault_schedule_does_not_overrule_the_chosen_design(monkeypatch):
     _, second = starts_of("sim --faults voters", [ClusterShape("failover", 5)], monkeypatch)
     assert second[0].effective_architecture == "failover"

@@ -30,6 +30,8 @@ from tui.explain.pictured_story import PicturedStory, pictured_story
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 
+pytestmark = pytest.mark.slow
+
 NODE: Final = NodeId("n4")
 WATCHED_S: Final = 14
 
@@ -86,7 +88,6 @@ def outcomes() -> list[Outcome]:
     return [watch(fault) for fault in faults.values()]
 
 
-@pytest.mark.slow
 def test_each_fault_has_a_mark_of_its_own(outcomes: list[Outcome]) -> None:
     faults_by_label: dict[str, str] = {}
     for each in outcomes:
@@ -116,7 +117,6 @@ def test_overview_draws_no_request_of_another_client(outcomes: list[Outcome]) ->
             assert story.drawn is None, each.fault.text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "steps", [("kill n2", 22), ("isolate n1", 4, "wipe n1", 6), ("wipe n1", "wipe n2", 3)]
 )
@@ -128,7 +128,6 @@ def test_picture_of_a_node_that_is_down_stays(steps: tuple[str | int, ...]) -> N
         assert story.drawn is None
 
 
-@pytest.mark.slow
 def test_suspicion_from_packet_loss_stays_in_both_sizes() -> None:
     cluster = SimulatedCluster(profile="interactive", partitions=16).run("lose 20%", 4)
     for _ in range(8):
@@ -142,7 +141,6 @@ def test_no_fault_leaves_the_claim_that_nothing_has_failed(outcomes: list[Outcom
     assert claims == ["add"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "repair"),
     [("cut n1 > n2", "heal"), ("slow n4 50ms", "slow n4 nothing"), ("drain n4", "undrain n4")],
@@ -154,7 +152,6 @@ def test_requests_return_after_the_repair(fault: str, repair: str) -> None:
     assert any(story_of(cluster.run(1).scene).has_client for _ in range(WATCHED_S))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["leave n2", "cut n1 > n2"])
 def test_request_of_the_user_replaces_the_picture_of_a_fault(fault: str) -> None:
     run = ControlledRun().run(fault, 2)
@@ -165,7 +162,6 @@ def test_request_of_the_user_replaces_the_picture_of_a_fault(fault: str) -> None
     assert story_of(run.run(1).scene).has_client
 
 
-@pytest.mark.slow
 async def test_departure_stays_on_the_dashboard_while_other_clients_write() -> None:
     async with simulated_user() as user:
         await user.inject("leave n2", seconds=1)
@@ -175,14 +171,12 @@ async def test_departure_stays_on_the_dashboard_while_other_clients_write() -> N
             assert not story_of(scene).has_client
 
 
-@pytest.mark.slow
 def test_picture_of_a_cut_is_stored_with_the_view() -> None:
     view = busy_cluster().run("cut n1 > n2", 8).view
     assert view.episodes.links[0].messages
     assert msgpack.decode(encode_view(view), type=ClusterView).episodes.links == view.episodes.links
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["kill", "stop", "leave"])
 def test_menu_offers_no_link_fault_of_an_exited_node(command: str) -> None:
     cluster = busy_cluster().run(f"{command} {NODE}", 3)
@@ -191,7 +185,6 @@ def test_menu_offers_no_link_fault_of_an_exited_node(command: str) -> None:
         assert {fault.order for fault in faults if fault.nodes[-1:] == (NODE,)} <= {"start", "wipe"}
 
 
-@pytest.mark.slow
 def test_cut_to_a_node_that_has_left_is_refused() -> None:
     cluster = busy_cluster().run("leave n2", 3)
     assert cluster.respond_to(parse_fault("cut n1 > n2")).refused

@@ -359,6 +359,7 @@ def test_broken_claim_fails_the_record() -> None:
     assert not experiments_json([record])["fine"]
 
 
+@pytest.mark.slow
 def test_wording_of_a_broken_claim() -> None:
     lines = format_experiment(record_with_broken_claim())
     assert "  ✗ FAILED: nothing moves" in lines

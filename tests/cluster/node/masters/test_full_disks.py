@@ -138,6 +138,7 @@ def test_deleted_recovered_write_does_not_return(cluster: SmallDisks) -> None:
     assert cluster.put("n3", "d", "new") == "ok"
 
 
+@pytest.mark.slow
 def test_plain_delete_removes_a_key_that_cannot_be_read() -> None:
     with Simulation(3, seed=1, architecture="majority") as cluster:
         client = partial(cluster.client, "n1", retry_for=0)

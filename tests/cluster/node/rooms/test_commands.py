@@ -32,6 +32,7 @@ def owners(cluster: Shutdown) -> tuple[str, ...]:
     return node.placement.ring.owners[node.rooms.homes.partition_of_room("shop")]
 
 
+@pytest.mark.slow
 def test_without_reports_the_rooms_that_would_lack_a_majority(cluster):
     first, second, _ = owners(cluster)
     (outsider,) = set(cluster.names) - set(owners(cluster))
@@ -40,6 +41,7 @@ def test_without_reports_the_rooms_that_would_lack_a_majority(cluster):
         assert any("`merge`" in each["text"] for each in failures) == is_blocked
 
 
+@pytest.mark.slow
 def test_a_rolling_restart_waits_for_moving_rooms(cluster):
     home = owners(cluster)[0]
     cluster.sleep(2)

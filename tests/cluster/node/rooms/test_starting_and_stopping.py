@@ -47,6 +47,7 @@ def test_one_close_ends_a_room_whose_open_was_resent_in_a_one_way_cut():
     assert [name for name in duplicated if show.processes(name)] == []
 
 
+@pytest.mark.slow
 def test_an_open_at_the_home_node_gives_the_room_the_opening_of_the_request():
     show = cluster(3)
     (name,) = names_at(show, "n1", 1)
@@ -55,6 +56,7 @@ def test_an_open_at_the_home_node_gives_the_room_the_opening_of_the_request():
     assert len(process.lineage.openings) == 2
 
 
+@pytest.mark.slow
 def test_a_record_that_arrives_while_a_call_fails_starts_its_room():
     source, show = cluster(3), cluster(3)
     (name,) = names_at(show, "n1", 1)
@@ -107,6 +109,7 @@ def test_an_open_visits_no_other_room(monkeypatch):
     assert set(visited) == {show.world.node("n1").rooms.homes.partition_of_room("new")}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_running", [True, False])
 def test_opening_an_open_room_with_another_keep_mode_is_an_error(is_running):
     show = cluster(3)

@@ -162,6 +162,7 @@ def test_unrecoverable_gap_is_reported_with_its_size() -> None:
     assert missed == [MessagesMissed(NodeId("n1"), 20)]
 
 
+@pytest.mark.slow
 def test_recovered_messages_are_not_forwarded() -> None:
     world = cluster(5, spread=SpreadConfig(page_bytes=500))
     for number in range(100):

@@ -95,6 +95,7 @@ def test_fold_does_not_mutate_its_input_view() -> None:
     assert (before.nodes, before.messages, before.events, before.heads) == kept
 
 
+@pytest.mark.slow
 def test_node_row_reflects_the_reports_of_its_node() -> None:
     node = view_at(QUIET).nodes[N1]
     assert node.profile == "demo"
@@ -188,6 +189,7 @@ def test_fact_from_an_earlier_epoch_is_ignored() -> None:
     assert fold(view, [late]).nodes[N1].beliefs == {}
 
 
+@pytest.mark.slow
 def test_restart_clears_beliefs_and_keeps_samples() -> None:
     view = view_at(DEAD)
     born = fold(view, [fact(1, NodeStarted("demo", 9, 0), N1, epoch=DEAD, at=DEAD)])
@@ -302,6 +304,7 @@ def test_lost_facts_are_counted_and_logged() -> None:
     assert view_after(FactsLost(0)).events == ()
 
 
+@pytest.mark.slow
 def test_successful_audit_is_logged() -> None:
     view = view_at(END)
     assert view.load is not None

@@ -12,6 +12,7 @@ from cluster.values.observer.findings import Finding
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("state", "is_resolved"), [("running", True), ("paused", False)])
 def test_problem_of_a_paused_node_is_not_resolved(state, is_resolved):
     observer = LateObserver(Schedule([], nodes=3))
@@ -30,6 +31,7 @@ def test_problem_of_a_paused_node_is_not_resolved(state, is_resolved):
     assert any(line.startswith("Resolved:") for line in lines) == is_resolved
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("code", ["began-empty", "failover-unverified"])
 def test_possible_loss_is_not_resolved_when_its_notice_expires(code):
     observer = LateObserver(Schedule([], nodes=3))

@@ -50,6 +50,7 @@ SPLIT = USURPED + 3_100 * MS
 STORIES: list[Tell] = [two_masters, no_majority, single_death, majority_death, paused_master]
 
 
+@pytest.mark.slow
 def test_old_worker_failure_does_not_displace_the_death_of_the_master() -> None:
     at = KILLED + 2 * SECOND
     view = view_at(at, single_death)
@@ -92,6 +93,7 @@ def test_masterless_cluster_has_no_findings_about_masters() -> None:
 # --- several masters, or none ---------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_split_brain_shows_two_masters() -> None:
     view = view_at(SPLIT, two_masters)
     assert leaders(view, SPLIT) == (N1, N3)

@@ -260,6 +260,7 @@ def test_single_failure_names_its_long_key_and_asks_for_no_action_yet() -> None:
     assert re.search(f"{key}.*If that continues", report.advice[0])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pause_s", [0, 3])
 def test_last_report_of_a_stopping_node_does_not_count_it_as_running(pause_s: int) -> None:
     world = formed()

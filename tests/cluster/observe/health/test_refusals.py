@@ -180,6 +180,7 @@ def test_failures_reported_by_nodes_raise_an_alarm() -> None:
     assert verdict(view, now).spans[0].finding == alarm
 
 
+@pytest.mark.slow
 def test_alarm_survives_a_good_second_and_ignores_a_few_failures() -> None:
     mostly_good = RecentOperations(100, 12, 1)
     assert alarms(with_operations(disks_full(), n3=mostly_good), END)

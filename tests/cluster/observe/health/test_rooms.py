@@ -137,6 +137,7 @@ def test_stopped_or_paused_node_runs_no_duplicate_room() -> None:
         assert not check_rooms(away, away.at).duplicated
 
 
+@pytest.mark.slow
 def test_waiting_room_escalates_from_good_to_warn_to_bad() -> None:
     for after, tone in ((1, "good"), (2 * SECOND, "warn"), (4 * SECOND, "bad")):
         line = verdict(room_crashed(after), CALM)
@@ -166,6 +167,7 @@ def test_room_recovery_time_counts_from_the_pause() -> None:
     assert "4.0 s" in shown_text(verdict(view, KILLED + 5 * SECOND), "rooms-recovered")
 
 
+@pytest.mark.slow
 def test_wording_of_recovered_rooms_in_the_log() -> None:
     view = view_at(KILLED + 5 * SECOND, stopped)
     assert any(" restarted on " in line.text for line in view.events)
@@ -195,6 +197,7 @@ def test_rooms_of_a_node_that_restarted_empty_are_still_waiting() -> None:
     assert len(check_rooms(view, view.at).waiting) == lost
 
 
+@pytest.mark.slow
 def test_a_room_belongs_to_the_best_owner_that_serves() -> None:
     at = CALM
     view = view_at(at, fallen)

@@ -28,6 +28,7 @@ def findings_of(cluster):
     return {finding.code: finding for finding in assess_health(*cluster.view()).findings}
 
 
+@pytest.mark.slow
 def test_a_stopped_node_is_stopped_in_text_and_still_dead_in_json(capsys):
     cluster = Shutdown(profile="local")
     cluster.shut_down("in-turn", "n3")
@@ -57,6 +58,7 @@ def test_only_crashes_count_as_repeated_restarts(how, is_counted):
     assert ("unstable" in findings_of(cluster)) is is_counted
 
 
+@pytest.mark.slow
 def test_status_names_the_address_that_an_empty_node_awaits_and_then_the_empty_cluster():
     cluster = SimulatedDeployment(Setup(partitions=8))
     cluster.start("n1", "n2")
@@ -186,6 +188,7 @@ def test_refusal_calls_a_stopped_master_stopped():
             cluster.client("n2", retry_for=0).put("cart", "milk")
 
 
+@pytest.mark.slow
 def test_a_refused_leave_is_an_error_and_no_fault():
     dashboard = Dashboard(nodes=3)
     dashboard.do("leave n1")

@@ -114,6 +114,7 @@ def test_no_rebuild_is_forecast_while_most_nodes_are_down() -> None:
     assert due == [MOST_BACK]
 
 
+@pytest.mark.slow
 def test_the_node_screen_accounts_for_the_hints_of_every_target() -> None:
     view = split()
     (hint,) = view_at(KILLED + 3 * SECOND, story).nodes[N5].hints

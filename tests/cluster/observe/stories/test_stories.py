@@ -65,6 +65,7 @@ def test_every_step_of_a_put_descends_from_its_start() -> None:
     assert put.causes_and_effects(put.root) == {step.id for step in put.steps}
 
 
+@pytest.mark.slow
 def test_operation_result_is_caused_by_a_reply() -> None:
     seen, now = view()
     put = operations(TraceIndex(seen.trace), now)[0]

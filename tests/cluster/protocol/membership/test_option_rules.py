@@ -68,6 +68,7 @@ def test_pause_of_the_node_extends_its_wait():
     assert node.reply().outcome == "ok"
 
 
+@pytest.mark.slow
 def test_node_also_waits_for_a_member_that_it_considers_dead():
     node = upgraded()
     node.mark(C, DEAD)

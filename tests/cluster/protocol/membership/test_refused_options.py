@@ -76,6 +76,7 @@ def assert_has_every_key(world: World) -> None:
     assert all(has_value(world.call("n3", GetRequest(key)).versions) for key in KEYS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("old", "new"), REFUSED)
 def test_node_with_keys_exits_without_a_commit(old: str, new: str) -> None:
     world = cluster_with_keys(old)
@@ -99,6 +100,7 @@ def test_other_changes_preserve_every_key(old: str, new: str) -> None:
     assert_has_every_key(world)
 
 
+@pytest.mark.slow
 def test_single_master_changes_by_way_of_masterless_as_the_message_advises() -> None:
     world = cluster_with_keys("single-n1")
     restart(world, "single-n2", "n1")
@@ -114,6 +116,7 @@ def test_single_master_changes_by_way_of_masterless_as_the_message_advises() -> 
     assert_has_every_key(world)
 
 
+@pytest.mark.slow
 def test_confirmed_change_counts_even_if_no_key_has_changed() -> None:
     world = cluster_with_keys("failover")
     restart(world, "single-n1", *FIVE)
@@ -152,6 +155,7 @@ def test_master_that_has_yielded_to_mistaken_peers_keeps_its_options() -> None:
     assert_has_every_key(world)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_written", [False, True])
 def test_lone_node_returns_from_a_mistake_unless_it_has_stored_a_write(has_written: bool) -> None:
     world = cluster_with_keys("failover")
@@ -165,6 +169,7 @@ def test_lone_node_returns_from_a_mistake_unless_it_has_stored_a_write(has_writt
     assert exited(world) == ({"n3"} if has_written else set())
 
 
+@pytest.mark.slow
 def test_replicas_that_a_wrong_node_has_stored_do_not_bind_it() -> None:
     world = cluster_with_keys("masterless")
     restart(world, "single-n2", "n3")
@@ -173,6 +178,7 @@ def test_replicas_that_a_wrong_node_has_stored_do_not_bind_it() -> None:
     assert_has_every_key(world)
 
 
+@pytest.mark.slow
 def test_cluster_without_keys_takes_any_options() -> None:
     world = World(5, config=OPTIONS["masterless"])
     world.run(3)
@@ -189,6 +195,7 @@ def test_record_of_release_0_15_protects_the_keys() -> None:
     assert exited(world) == {"n1"}
 
 
+@pytest.mark.slow
 def test_directory_without_a_record_opens_after_a_mistake_and_is_then_protected() -> None:
     world = cluster_with_keys("single-n1")
     kill_all(world)

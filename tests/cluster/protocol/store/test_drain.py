@@ -132,6 +132,7 @@ def test_lone_node_refuses_to_leave() -> None:
     assert not has_exited(world, "n1")
 
 
+@pytest.mark.slow
 def test_write_quorum_stays_if_all_nodes_leave_at_once(world: World) -> None:
     requests = [world.ask(f"n{i}", LeaveCommand()) for i in range(1, 6)]
     world.until(lambda: all(r in world.replies for r in requests), 10, "every response")

@@ -416,6 +416,7 @@ def test_misplaced_copy_is_only_pushed_and_the_owner_must_store_it(error, confir
     assert (node.stored(), node.core.misplaced.count_synced_owners(0)) == (OLD, confirmed)
 
 
+@pytest.mark.slow
 def test_misplaced_partitions_take_turns_in_consecutive_rounds():
     node = ScriptedNode(
         B, (A, B), ring={"partitions": 3}, repair={"strays_per_round": 1}, data={"write_quorum": 1}

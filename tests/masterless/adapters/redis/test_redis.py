@@ -293,6 +293,7 @@ async def test_server_without_cluster_mode_is_reported(servers: Servers) -> None
     assert (await first_error(f"redis://127.0.0.1:{port}")).subcode == "cluster-disabled"
 
 
+@pytest.mark.slow
 @real
 @needs_redis
 async def test_password_is_required_and_never_echoed(servers: Servers) -> None:

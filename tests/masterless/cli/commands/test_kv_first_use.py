@@ -149,6 +149,7 @@ def test_replace_warns_if_it_cannot_read_the_key(cluster: Simulation, run: Run) 
     assert (put.status, bool(put.err)) == (0, True)
 
 
+@pytest.mark.slow
 def test_replace_and_context_exclude_each_other(run: Run) -> None:
     assert run("kv", "put", "a", "1", "--replace", "--context", "x", "--at", AT).status == 2
 

@@ -61,6 +61,7 @@ def test_discarded_writes_fail_every_form_until_they_are_accepted(monkeypatch, c
     assert cluster.simulation.status().healthy
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "code",
     [

@@ -114,6 +114,7 @@ def test_tour_gives_no_duration_for_a_stage_that_it_did_not_observe(
     assert re.findall(r"(?m)^ +(\S+) +\+[\d.]+ s +not measured", text) == ["Anti-entropy"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "arguments",
     ["--nodes 2", "--replicas 1", "--architecture single", "--for 2", "--inject 1 kill n9"],

@@ -84,6 +84,7 @@ def test_enlarged_plot_matches_golden_file() -> None:
     assert_golden_body("plots-latency-120x36", paint(scene, 120, 36))
 
 
+@pytest.mark.slow
 def test_precomputed_charts_are_served_from_the_cache() -> None:
     scene = scene_at(DEAD)
     render_curves.cache_clear()

@@ -109,6 +109,7 @@ def test_large_cluster_always_shows_the_selected_node(forty_nodes, size):
     assert "▸n39" in row_of(draw(replace(forty_nodes, selected="n39"), size), "n39")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [NARROW, WIDE])
 def test_lost_write_is_never_hidden(size):
     scene = scene_at(RECOVERED)

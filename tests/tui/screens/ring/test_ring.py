@@ -157,6 +157,7 @@ def test_redis_arcs_carry_the_names_of_their_masters() -> None:
     assert [counts[f"r700{n}"] for n in range(1, 7)] == [2, 2, 2, 1, 1, 1]
 
 
+@pytest.mark.slow
 def test_clusters_without_a_ring_show_members_and_masters() -> None:
     masters = panel(moment("masters"))
     assert [name for name in names(5) if "♛" in node_text(masters, name)] == ["n1", "n3"]

@@ -168,6 +168,7 @@ def test_a_dead_nodes_lane_empties_into_the_others() -> None:
     assert "○ 4" in lane(paint(scene("emptying"), 120, 36), "n4")
 
 
+@pytest.mark.slow
 def test_moved_room_is_briefly_marked_at_its_source_and_target() -> None:
     gone = view_at(EMPTYING, fallen)
     flight = gone.rooms.latest_moves["room-6"]
@@ -316,6 +317,7 @@ def test_node_filter_shows_its_lane_with_unchanged_counts() -> None:
     assert lane(frame, "n2").split()[-3:] == lane(whole, "n2").split()[-3:]
 
 
+@pytest.mark.slow
 def test_a_merged_duplicate_is_reported_once() -> None:
     shown = "\n".join(paint(scene_at(HEALED, twins), 200, 55).lines())
     stopped = re.findall(r" n\d stopped (\w+ \w+|\S+)", shown)

@@ -60,6 +60,7 @@ def test_a_quiet_cluster_agrees() -> None:
     assert judged.majority_state(N4) is MemberState.ALIVE
 
 
+@pytest.mark.slow
 def test_only_live_observers_count() -> None:
     judged = member_agreement(view_at(SUSPECTED), SUSPECTED)
     assert judged.observers == ("n1", "n2", "n3", "n5")
@@ -114,6 +115,7 @@ def test_groups_that_mark_each_other_dead_are_two_sides() -> None:
     assert split_sides(view_at(QUIET), QUIET) == ()
 
 
+@pytest.mark.slow
 def test_node_state_in_a_split_comes_from_its_own_side() -> None:
     at = KILLED + 5 * SECOND
     view = view_at(at, split_story)
@@ -185,6 +187,7 @@ def test_every_partition_replica_is_counted() -> None:
     assert max(replicas_per_member(ring).values()) == 41
 
 
+@pytest.mark.slow
 def test_dead_owner_does_not_serve_and_one_suspicion_changes_nothing() -> None:
     view = view_at(DEAD)
     counts = live_replica_histogram(view.nodes, member_agreement(view, DEAD), DEAD)

@@ -73,6 +73,7 @@ async def test_one_poll_is_enough_for_a_replica_that_keeps_up(
     assert not status.reasons
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("info", "outcome"),
     [

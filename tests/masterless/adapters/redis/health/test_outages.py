@@ -125,12 +125,14 @@ async def test_dead_master_without_successor_must_be_started(
     assert (first.poll.unsettled, later.poll.unsettled) == (False, False)
 
 
+@pytest.mark.slow
 async def test_each_shard_has_its_own_finding_without_a_majority_of_masters() -> None:
     first, second = (await outages.dead_master.last("two_dead")).view.adapter_findings
     assert (first.must_start, second.must_start) == (("r7002",), ("r7003",))
     assert ("5461-10922" in first.cause, "10923-16383" in second.cause) == (True, True)
 
 
+@pytest.mark.slow
 async def test_status_waits_briefly_for_an_expected_failover() -> None:
     first, later = await outages.dead_master.run("eligible")
     first.expect(f"{DOWN}-failover-expected", "r7002", "r7004", "5461-10922")
