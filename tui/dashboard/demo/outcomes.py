@@ -329,7 +329,7 @@ HINT_AGAIN: Final = Outcome(
 )
 LOSING_HINT: Final = Outcome(
     headline="The hint gets lost",
-    events=("{at.victim} misses one more write, and then the node with its hints loses its disk.",),
+    events=("{at.victim} misses another write, and its hints are lost.",),
 )
 HINT_LOST: Final = Outcome(
     headline="{at.victim} is left with an old value",
@@ -415,7 +415,7 @@ REPLICAS_MISSING: Final = Outcome(
 )
 STILL_DEAD: Final = Outcome(
     headline="{at.victim} doesn't return",
-    events=("A dead node is removed after a timeout. The demo skips that wait.",),
+    events=("The demo skips the wait for {at.victim}'s removal.",),
 )
 REBUILT: Final = Outcome(
     headline="Other nodes replace {at.victim}",
