@@ -152,7 +152,7 @@ async def test_reader_with_a_clicker_sees_every_result(seconds, size) -> None:
     assert unexplained_terms(witness.strips) == []
     assert witness.lessons.unseen(except_for={"replication", "quorum"}) == []
     assert all(term in run.text for _, term in run.narration.summary)
-    assert len(run.narration.summary) == 6
+    assert len(run.narration.summary) == 9
 
 
 @pytest.mark.slow
@@ -173,7 +173,7 @@ async def test_low_window_shows_every_result_without_the_guide() -> None:
 
 def panel_rows(lines: list[str]) -> tuple[int, ...]:
     """Return the rows of the titles of the Overview's panels."""
-    title = re.compile(r"[╭├┏┣┗] (3 Membership|4 Messages|5 Recovery) ")
+    title = re.compile(r"[╭├┏┣┗] (3 Membership|4 Messages|The ranking|5 Recovery) ")
     return tuple(y for y, line in enumerate(lines) if title.search(line))
 
 
