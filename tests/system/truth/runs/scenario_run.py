@@ -25,7 +25,7 @@ from cluster.values.members import ALIVE, SUSPECT, NodeId
 from tests.system.truth.data import Requests, marker_holders
 from tests.system.truth.outputs import banner_of
 from tests.system.truth.runs.run import FORMED_US, Run
-from tests.system.truth.runs.scenarios import CAN_DRAIN, Scenario
+from tests.system.truth.runs.scenarios import Scenario
 from tui.draw.frame import Frame
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
@@ -116,13 +116,12 @@ class ScenarioRun(Run):
             yield Observation(self).scene
 
     def _apply_command(self, command: str) -> None:
-        action = toggle_if_repeated(parse_fault(command))
+        action = parse_fault(command)
         try:
-            self.simulation.apply_action(action)
+            self.simulation.apply_action(toggle_if_repeated(action))
         except FaultRefusedError:
             # The screens must show an unchanged cluster after a refusal.
-            can_drain = self.scenario.architecture in CAN_DRAIN
-            if can_drain or action.order not in ("drain", "undrain"):
+            if not self.scenario.refuses(action):
                 raise
 
     def _observe_next_second(self, *, sends_requests: bool) -> Scene:

@@ -6,6 +6,7 @@ from random import Random
 from typing import Final, NamedTuple, get_args
 
 from cluster.config import ArchitectureName
+from cluster.values.fault_actions import FaultAction
 
 ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
 CAN_DRAIN: Final = ("primary", "masterless")
@@ -41,6 +42,10 @@ class Scenario(NamedTuple):
     def title(self) -> str:
         steps = "; ".join(f"wait {s}" if isinstance(s, int) else s for s in self.steps if s)
         return f"{self.nodes} nodes, {self.replicas} replicas, {self.architecture}, {steps}"
+
+    def refuses(self, action: FaultAction) -> bool:
+        """Return whether the architecture has no such operation."""
+        return action.order in ("drain", "undrain") and self.architecture not in CAN_DRAIN
 
 
 def draw_scenario(seed: int) -> Scenario:

@@ -96,7 +96,9 @@ class ScheduleRun(StreamedCluster):
             self.send(ObserveKey(self.schedule.key))
         for step in (1, *self.schedule.scenario.steps):
             if isinstance(step, str):
-                self.send(toggle_if_repeated(parse_fault(step)))
+                action = parse_fault(step)
+                if not self.schedule.scenario.refuses(action):
+                    self.send(toggle_if_repeated(action))
                 continue
             for _ in range(step * SECOND // step_us):
                 if self.schedule.key and self.now - self._written_at >= WRITE_EVERY_US:
