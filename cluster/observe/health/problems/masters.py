@@ -224,9 +224,8 @@ def _vacancy_findings(assessment: Assessment) -> Iterator[Finding]:
         text += ", and failover is pending"
     elif any(side.service == "no-master" for side in assessment.sides):
         text += ", and an election is pending"
-    yield info_finding(
-        "master-missing", text, f"No master: {cause}", subcode="electing", nodes=nodes
-    )
+    short = f"No master: {cause}" if nodes else "No master"
+    yield info_finding("master-missing", text, short, subcode="electing", nodes=nodes)
 
 
 def _absence_reason(assessment: Assessment, name: NodeId) -> str:
