@@ -16,7 +16,7 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 
 
-def _partition_owners(ring: RingTable | None, partition: int) -> set[NodeId]:
+def partition_owners(ring: RingTable | None, partition: int) -> set[NodeId]:
     if ring is None or partition >= len(ring.owners):
         return set()
     return {ring.members[owner] for owner in ring.owners[partition]}
@@ -38,12 +38,12 @@ def with_unavailable_partitions(
         return incidents
     found: dict[NodeId, set[int]] = {}
     for partition in range(len(old.owners)):
-        owners = _partition_owners(old, partition)
-        if not owners <= down or _partition_owners(new_ring, partition) <= down:
+        owners = partition_owners(old, partition)
+        if not owners <= down or partition_owners(new_ring, partition) <= down:
             continue
         # The reporter's old ring can be out of date, for example after a split.
         if not any(
-            name in _partition_owners(before.node(name).assignment, partition) for name in live
+            name in partition_owners(before.node(name).assignment, partition) for name in live
         ):
             for name in owners:
                 found.setdefault(name, set()).add(partition)

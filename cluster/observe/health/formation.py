@@ -6,6 +6,7 @@ from typing import Final
 
 from cluster.config import SECOND
 from cluster.observe.health.findings import cluster_state
+from cluster.observe.health.problems.connectivity.agreement import first_start
 from cluster.observe.view.model import ClusterView
 
 FORMING_MAX_US: Final = 30 * SECOND
@@ -16,6 +17,5 @@ def is_forming(view: ClusterView, now: int) -> bool:
     """Return whether a young cluster isn't healthy yet, although it has had no fault."""
     if view.incidents or view.casebook.lives.faults:
         return False
-    starts = [node.started_at for node in view.nodes.values() if node.started_at]
-    is_young = now - min(starts, default=now) < FORMING_MAX_US
+    is_young = now - first_start(view.nodes.values(), default=now) < FORMING_MAX_US
     return is_young and cluster_state(view, now) != "HEALTHY"

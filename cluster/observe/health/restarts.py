@@ -20,9 +20,6 @@ from cluster.observe.health.problems.voters import reason_to_wait_for_voters
 from cluster.observe.health.statements import drop_none, sorted_nodes
 from cluster.observe.health.verdict import verdict
 from cluster.observe.state.assessment import Assessment, assess
-from cluster.observe.state.data.coverage import most_common_ring
-from cluster.observe.state.masters import architecture_of
-from cluster.observe.state.nodes.agreement import is_live, member_agreement
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK
 from cluster.observe.state.nodes.pods import reason_to_wait_for_pods, terminating_nodes
 from cluster.observe.state.nodes.service import drain_of
@@ -36,7 +33,7 @@ from cluster.observe.state.requirements import (
 )
 from cluster.observe.state.system import engine_info, traits_of
 from cluster.observe.view.format import counted, duration, joined, with_verb
-from cluster.observe.view.model import ClusterView
+from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.wording.finding_text import uncapitalize
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.evidence import Caveat, Evidence, Requirement
@@ -70,10 +67,9 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
         return NodeStopImpact("unknown", failures, failovers, unknown)
     if any(requirement.kind != "operation" for requirement in broken):
         return NodeStopImpact("fails", failures, failovers, [])
-    doubtful_replicas = unknown_replica_checks(needed_unknown_replicas(evidence, stopped))
+    doubts = list(unknown_replica_checks(needed_unknown_replicas(evidence, stopped)))
     if failures:
         # A list of interrupted operations alone would imply that requests keep working.
-        doubts = list(doubtful_replicas)
         return NodeStopImpact("unknown" if doubts else "fails", failures, failovers, doubts)
     if evidence.members and set(evidence.members) <= set(stopped):
         everything = UnmetRequirement(Requirement("data", "all requests", ()))
@@ -86,7 +82,7 @@ def predict_stop_impact(view: ClusterView, now: int, stopped: Collection[NodeId]
         if rule_for(alarm.code).blocks_prediction and not ends_with_stop:
             reason = uncapitalize(alarm.impact, view.nodes)
             unknown.append(SkippedCheck("the remaining nodes", reason))
-    unknown += doubtful_replicas
+    unknown += doubts
     unknown += _doubts_about_successor(assess(view, now), stopped)
     unknown += _doubts_about_unread_nodes(assess(view, now), evidence, stopped)
     effect = assessment.effect
@@ -140,19 +136,20 @@ def serves_despite_failures(view: ClusterView, now: int) -> bool:
     """Return whether absent nodes are the only problem of a cluster, and the reporting nodes are
     enough for all reads and writes. An adapter's alarms make that claim themselves.
     """
-    if engine_info(view) is None and architecture_of(view) != "masterless":
+    assessment = assess(view, now)
+    if not assessment.is_external and assessment.architecture != "masterless":
         return False
     if any(finding.alarm for finding in view.adapter_findings):
         return False
     report = assess_health(view, now)
     if not report.evidence.service or report.effect.is_impaired:
         return False
-    problems = alarms(view, now)
+    problems = report.alarms
     if not problems or not all(map(is_member_state, problems)):
         return False
-    if engine_info(view) is not None and not all(each.clients_served for each in problems):
+    if assessment.is_external and not all(each.clients_served for each in problems):
         return False
-    absent = view.nodes.keys() - member_agreement(view, now).observers
+    absent = view.nodes.keys() - assessment.membership.observers
     are_absent = all(absent.issuperset(problem.nodes) for problem in problems)
     return are_absent and predict_stop_impact(view, now, absent).outcome == "safe"
 
@@ -178,36 +175,36 @@ def reason_to_delay_restart(view: ClusterView, now: int) -> str:
     An alarm or a skipped check that waiting can't end is no such reason, but it still decides the
     exit status.
     """
-    if engine_info(view) is None and (reason := _reason_to_wait_for_join(view, now)):
+    assessment, evidence = assess(view, now), assess_health(view, now).evidence
+    if not assessment.is_external and (reason := _reason_to_wait_for_join(assessment.live_nodes)):
         return reason
     if not all(rule_for(alarm.code, alarm.subcode).outlasts_wait for alarm in alarms(view, now)):
         return verdict(view, now).full_text
     if reason := reason_to_wait_for_pods(view):
         return reason
-    if operations := fault_tolerance(assess_health(view, now).evidence).operations:
+    if operations := fault_tolerance(evidence).operations:
         return f"In progress: {format_first_and_n_more(operations)}."
     if traits_of(view.nodes).fixed_owners and (reason := _pending_transfer_text(view)):
         return reason
-    if behind := replicas_in_state(assess_health(view, now).evidence, "behind"):
+    if behind := replicas_in_state(evidence, "behind"):
         return f"{with_verb([each.node for each in behind], 'is', 'are')} still behind."
-    unknown = replicas_in_state(assess_health(view, now).evidence, "unknown")
+    unknown = replicas_in_state(evidence, "unknown")
     if suspects := [each.node for each in unknown if each.is_suspect]:
         return f"{joined(suspects)} might be behind."
-    if reason := _reason_to_wait_for_rooms(view, now):
-        return reason
-    membership = member_agreement(view, now)
-    if engine_info(view) is not None or architecture_of(view) != "masterless":
+    if moving := sum(n.room_code.moving_count for n in assessment.live_nodes if n.room_code):
+        return f"{counted(moving, 'room is', 'rooms are')} still moving."
+    membership = assessment.membership
+    if assessment.is_external or assessment.architecture != "masterless":
         return reason_to_wait_for_voters(view, membership)
     members = [
         n for n in view.nodes.values() if membership.majority_state(n.name) is not MemberState.LEFT
     ]
-    ring = most_common_ring(view.nodes, now)
-    ring_members = () if ring is None else ring.members
+    ring_members = () if assessment.ring is None else assessment.ring.members
     if outside := [n.name for n in members if drain_of(n) is None and n.name not in ring_members]:
         return f"{with_verb(outside, 'has', 'have')} not joined the ring yet."
     # The backlog of a slow node lasts for as long as clients write.
-    slow = {name for each in check_slow_nodes(assess(view, now)) for name in each.nodes}
-    if backlogged := sorted_nodes(assess(view, now).missing_writes - slow):
+    slow = {name for each in check_slow_nodes(assessment) for name in each.nodes}
+    if backlogged := sorted_nodes(assessment.missing_writes - slow):
         return f"Hints for {joined(backlogged)} are still pending."
     return ""
 
@@ -220,15 +217,8 @@ def reason_to_wait_for_evidence(view: ClusterView, now: int) -> str:
     return ""
 
 
-def _reason_to_wait_for_rooms(view: ClusterView, now: int) -> str:
-    codes = (node.room_code for node in view.nodes.values() if is_live(node, now))
-    count = sum(code.moving_count for code in codes if code is not None)
-    return f"{counted(count, 'room is', 'rooms are')} still moving." if count else ""
-
-
-def _reason_to_wait_for_join(view: ClusterView, now: int) -> str:
+def _reason_to_wait_for_join(live: list[NodeView]) -> str:
     """Describe a running node that no other member has admitted, or return an empty string."""
-    live = [node for node in view.nodes.values() if is_live(node, now)]
     for node in live:
         if node.awaits_seeds:
             return f"{node.name} is waiting to join, because no other node of its --join list has responded."

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from cluster.analysis.incidents.stranded import partition_owners
 from cluster.analysis.node_clocks import clock_skew_or_zero_us
 from cluster.observe.health.advice_step import AdviceStep, Case, own_steps
 from cluster.observe.health.rule import Rule
@@ -24,7 +25,6 @@ from cluster.observe.wording.commands import (
 from cluster.observe.wording.event_log import clock_skew_text
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding
-from cluster.values.snapshot import RingTable
 
 
 def check_drains(assessment: Assessment) -> Iterator[Finding]:
@@ -70,7 +70,7 @@ def _owners_that_block_drain(node: NodeView, absent: set[NodeId], quorum: int) -
     """Return the absent owners of the partitions that lack a write quorum of running owners."""
     blockers: set[NodeId] = set()
     for partition in range(node.ring.partitions if node.ring else 0):
-        owners = _owners(node.ring, partition)
+        owners = partition_owners(node.ring, partition)
         if len(owners - absent) < min(quorum, len(owners)):
             blockers |= owners & absent
     return blockers
@@ -80,15 +80,11 @@ def _owners_that_block_transfers(node: NodeView, absent: set[NodeId]) -> set[Nod
     """Return the absent nodes that own or have owned a partition for which a node is waiting."""
     blockers: set[NodeId] = set()
     for partition in node.filling_partitions if node.waiting_on else ():
-        owners = _owners(node.ring, partition) | _owners(node.previous_ring, partition)
+        owners = partition_owners(node.ring, partition) | partition_owners(
+            node.previous_ring, partition
+        )
         blockers |= owners & absent
     return blockers
-
-
-def _owners(ring: RingTable | None, partition: int) -> set[NodeId]:
-    if ring is None or partition >= len(ring.owners):
-        return set()
-    return {ring.members[index] for index in ring.owners[partition]}
 
 
 def check_empty_returns(assessment: Assessment) -> Iterator[Finding]:
