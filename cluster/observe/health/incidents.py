@@ -7,6 +7,7 @@ and a short form. "Peers" are the live observers other than the failed node.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -58,7 +59,6 @@ from cluster.values.faults import FAULTS
 from cluster.values.members import STOPPED, MemberState, NodeId, natural_sort_key
 from cluster.values.observer.findings import Finding
 
-NOT_NOTICED: Final = "no peer suspects it yet"
 GOSSIP_US: Final = 2_000_000
 """Microseconds for which the banner doesn't distinguish a rejoining node from one that is back."""
 FAULT_PARTICIPLES: Final = {
@@ -67,6 +67,7 @@ FAULT_PARTICIPLES: Final = {
     "pause": "paused",
     "isolate": "isolated",
 }
+_detection_finding = partial(info_finding, "failure-detection")
 
 
 def incident_findings(assessment: Assessment, incident: Incident) -> list[Finding]:
@@ -89,7 +90,8 @@ def incident_findings(assessment: Assessment, incident: Incident) -> list[Findin
     if incident.removed or incident.subject not in view.nodes:
         return _replica_rebuild_findings(assessment, incident)
     if incident.fault == "stop":
-        return _stopped_node_findings(assessment, incident)
+        stopped = replace(node_failure_finding(view, now, incident), code="node-dead")
+        return drop_none(stopped, pending_hints_finding(assessment, incident.subject))
     if incident.stage("dead").began:
         return _dead_node_findings(assessment, incident)
     return _suspected_node_findings(assessment, incident)
@@ -116,33 +118,24 @@ def has_failed_again(assessment: Assessment, incident: Incident) -> bool:
     is_down = incident.subject in assessment.down
     if incident.sides or not is_down or not incident.stage("back").began:
         return False
-    node = assessment.view.nodes.get(incident.subject)
-    return incident.returned or (node is not None and node.has_closed_port)
+    return incident.returned or assessment.view.nodes[incident.subject].has_closed_port
 
 
 def _repeated_failure_findings(assessment: Assessment, incident: Incident) -> list[Finding]:
-    view, now = assessment.view, assessment.now
-    name, node = incident.subject, view.nodes.get(incident.subject)
-    if known_absence(view, name) == STOPPED:
-        return [info_finding("node-gone-again", f"{name} is stopped again", nodes=[name])]
+    view, now, name = assessment.view, assessment.now, incident.subject
     state = down_or_unreachable(view, now, [name])
     first = info_finding("node-gone-again", f"{name} is {state} again", nodes=[name])
+    if state == STOPPED:
+        return [first]
     peers = _peers_that_list_node(assessment, name)
     marked_dead = _peers_with_state(view, peers, name, MemberState.DEAD)
     if marked_dead:
         text = f"{len(marked_dead)} of {_peer_count_text(view, peers)} marked it dead"
-        return [first, _failure_detection_finding("marked-dead", text)]
-    if node is not None and has_exited(view, name, now):
-        text = f"Its process exited {duration(now - node.process_since)} ago"
-        return [first, _failure_detection_finding("process-exited", text)]
+        return [first, _detection_finding(text, subcode="marked-dead")]
+    if has_exited(view, name, now):
+        text = f"Its process exited {duration(now - view.nodes[name].process_since)} ago"
+        return [first, _detection_finding(text, subcode="process-exited")]
     return [first]
-
-
-def _failure_detection_finding(
-    subcode: str, text: str, short_text: str = "", nodes: Sequence[NodeId] = ()
-) -> Finding:
-    """Return a status message about whether peers have detected a node's failure or return."""
-    return info_finding("failure-detection", text, short_text, subcode=subcode, nodes=nodes)
 
 
 def refuses_connections(view: ClusterView, name: NodeId) -> bool:
@@ -167,7 +160,6 @@ def node_failure_finding(view: ClusterView, now: int, incident: Incident) -> Fin
     3 s ago".
     """
     name, age = incident.subject, time_since_failure(incident, now)
-    node = view.nodes.get(name)
     # Polling can't determine how long the node had been down before the first poll that detected it.
     seen_now = engine_info(view) is not None and now - incident.began < SEEN_NOW_US
     if incident.wiped:
@@ -178,10 +170,10 @@ def node_failure_finding(view: ClusterView, now: int, incident: Incident) -> Fin
     elif incident.fault in FAULTS and FAULTS[incident.fault].affects_network:
         subcode, short = "unreachable", "is unreachable"
         text = f"{name} has been unreachable for {age}"
-    elif node is not None and refuses_connections(view, name):
+    elif refuses_connections(view, name):
         subcode, short = "connection-refused", "refuses connections"
         text = f"{name} {short}" if seen_now else f"{name} {short} ({age})"
-    elif node is not None and node.has_closed_port:
+    elif view.nodes[name].has_closed_port:
         subcode, text, short = "process-exited", f"{name} exited {age} ago", "has exited"
     elif seen_now or down_since_first_poll(view, incident):
         subcode, text, short = "found-silent", f"{name} is not responding", "is not responding"
@@ -248,7 +240,7 @@ def undetected_failure_text(view: ClusterView) -> str:
     if not has_suspect_state(view):
         return "no peer has noticed yet"
     # Serf only logs a suspicion, so one that began before the first poll is invisible.
-    return "no peer reports it yet" if engine_info(view) else NOT_NOTICED
+    return "no peer reports it yet" if engine_info(view) else "no peer suspects it yet"
 
 
 def _suspected_node_findings(assessment: Assessment, incident: Incident) -> list[Finding]:
@@ -257,19 +249,17 @@ def _suspected_node_findings(assessment: Assessment, incident: Incident) -> list
     peers = _peers_that_list_node(assessment, name)
     suspecting = _peers_with_state(view, peers, name, MemberState.SUSPECT)
     unaware = [n for n in peers if n not in suspecting]
-    if not suspecting and name in view.nodes and refuses_connections(view, name):
-        return [replace(failure, impact=f"{failure.impact}; {undetected_failure_text(view)}")]
     if not suspecting:
-        return [
-            failure,
-            _failure_detection_finding("unnoticed", capitalized(undetected_failure_text(view))),
-        ]
+        text = undetected_failure_text(view)
+        if refuses_connections(view, name):
+            return [replace(failure, impact=f"{failure.impact}; {text}")]
+        return [failure, _detection_finding(capitalized(text), subcode="unnoticed")]
     total = _peer_count_text(view, peers)
     subcode = "suspected-by-some" if unaware else "suspected-by-all"
     if not has_suspect_state(view):  # The suspicion is the adapter's estimate.
         verb = singular_or_plural(suspecting, "has", "have")
         text = f"{len(suspecting)} of {total} {verb} lost contact with it"
-        return [failure, _failure_detection_finding(subcode, text)]
+        return [failure, _detection_finding(text, subcode=subcode)]
     if unaware:
         verb = singular_or_plural(suspecting, "suspects", "suspect")
         count = f"{len(suspecting)} of {total} {verb} it"
@@ -278,14 +268,14 @@ def _suspected_node_findings(assessment: Assessment, incident: Incident) -> list
     due = incident.stage("suspected").due
     if due > now:
         text += f"; it has {duration(due - now)} to respond"
-    return [failure, _failure_detection_finding(subcode, text, short)]
+    return [failure, _detection_finding(text, short, subcode=subcode)]
 
 
 def _partial_detection_finding(
     subcode: str, count_text: str, unaware_peers: list[NodeId]
 ) -> Finding:
     text = f"{count_text}; {with_verb(unaware_peers, 'does', 'do')} not yet"
-    return _failure_detection_finding(subcode, text, count_text, unaware_peers)
+    return _detection_finding(text, count_text, subcode=subcode, nodes=unaware_peers)
 
 
 def pending_hints_finding(assessment: Assessment, target: NodeId | None = None) -> Finding | None:
@@ -297,12 +287,6 @@ def pending_hints_finding(assessment: Assessment, target: NodeId | None = None) 
     if assessment.view.sample is not None:
         text = f"At least {text}"
     return info_finding("hints-waiting", text, nodes=[target] if target else [])
-
-
-def _stopped_node_findings(assessment: Assessment, incident: Incident) -> list[Finding]:
-    view, now, name = assessment.view, assessment.now, incident.subject
-    stopped = replace(node_failure_finding(view, now, incident), code="node-dead")
-    return drop_none(stopped, pending_hints_finding(assessment, name))
 
 
 def _dead_node_findings(assessment: Assessment, incident: Incident) -> list[Finding]:
@@ -320,15 +304,15 @@ def _dead_node_findings(assessment: Assessment, incident: Incident) -> list[Find
     if revived_by:
         verb = singular_or_plural(revived_by, "considers", "consider")
         text = f"{len(revived_by)} of {total} {verb} it alive again"
-        return [failure, _failure_detection_finding("alive-again", text)]
+        return [failure, _detection_finding(text, subcode="alive-again")]
     if unaware:
         verb = singular_or_plural(marked_dead, "considers", "consider")
         count = f"{len(marked_dead)} of {total} {verb} it dead"
         # A node that is listed in `suspicions` is running, but these peers cannot reach it.
         subcode = "marked-dead" if name in assessment.membership.suspicions else "dead-for-some"
         return [failure, _partial_detection_finding(subcode, count, unaware)]
-    declared = f"{peers[0] if len(peers) == 1 else 'its peers'} declared it dead"
-    cause, short = declared, absences_text(view, now, {name: node_state(view, name, now).label})
+    cause = f"{peers[0] if len(peers) == 1 else 'its peers'} declared it dead"
+    short = absences_text(view, now, {name: node_state(view, name, now).label})
     # The last report of an inspected node counts for some seconds, and then it gets a diagnosis.
     awaits_diagnosis = failure.subcode == "silent" and name in assessment.membership.observers
     is_brief = failure.subcode == "killed" or (
@@ -375,14 +359,13 @@ def _removed_nodes_text(assessment: Assessment, name: NodeId, downtime: str = ""
 
 def _replica_rebuild_findings(assessment: Assessment, incident: Incident) -> list[Finding]:
     view, now, name = assessment.view, assessment.now, incident.subject
-    text = _removed_nodes_text(assessment, name)
     # The ring changes faster than a person reads, so the banner keeps its sentence.
     states = dict.fromkeys((*assessment.down, name), "dead")
     if incident.fault == "kill" and engine_info(view) is None:
         states[name] = "killed"
     short = absences_text(view, now, states)
-    if not down_since_first_poll(view, incident):
-        text = _removed_nodes_text(assessment, name, time_since_failure(incident, now))
+    downtime = "" if down_since_first_poll(view, incident) else time_since_failure(incident, now)
+    text = _removed_nodes_text(assessment, name, downtime)
     if incident.stage("rebuilt").wait_code == "ring-removal":
         names = sorted_nodes({name, *assessment.down})
         text = f"{with_verb(names, 'is', 'are')} being removed from the ring"
@@ -447,16 +430,14 @@ def _rejoin_findings(assessment: Assessment, incident: Incident) -> list[Finding
         return drop_none(back, _catch_up_finding(view, incident, now))
 
     if has_restarted or incident.stage("dead").began:
-        short = f"{name} is rejoining"
-        first = info_finding(
-            "node-returning", short + suffix, short, subcode="rejoining", nodes=[name]
-        )
+        subcode, short = "rejoining", f"{name} is rejoining"
+        text = short + suffix
     else:
-        first = info_finding(
-            "node-returning", f"{name} is responding again", subcode="answers-again", nodes=[name]
-        )
+        subcode, short = "answers-again", f"{name} is responding again"
+        text = short
     if now - incident.stage("back").began < GOSSIP_US and engine_info(view) is None:
-        first = replace(first, short=f"{name} is back")
+        short = f"{name} is back"
+    first = info_finding("node-returning", text, short, subcode=subcode, nodes=[name])
     peers = _peers_that_list_node(assessment, name)
     beliefs = {peer: view.nodes[peer].beliefs[name] for peer in peers}
     aware = [

@@ -65,13 +65,20 @@ def check_failures(assessment: Assessment) -> list[Finding]:
     silent: list[NodeId] = []
     current: list[Incident] = []
     for incident in incidents:
-        if _is_absent_after_fault(assessment, incident):
+        if incident.ended or has_failed_again(assessment, incident):
+            current.append(incident)
+        elif _is_absent_after_fault(assessment, incident):
             silent.append(incident.subject)
         elif names := _nodes_silent_again(assessment, incident):
             silent += names
         else:
             current.append(incident)
-    findings = _describe_incidents(assessment, current) if current else []
+    findings: list[Finding] = []
+    if len(current) == 1:
+        findings = incident_findings(assessment, current[0])
+    elif current:
+        failures = _several_failures_finding(assessment, current)
+        findings = drop_none(failures, pending_hints_finding(assessment))
     silent = [name for name in silent if all(each.subjects != (name,) for each in current)]
     if silent:
         states = dict.fromkeys(silent, "not responding")
@@ -83,9 +90,7 @@ def check_failures(assessment: Assessment) -> list[Finding]:
 def _is_absent_after_fault(assessment: Assessment, incident: Incident) -> bool:
     """Return whether the fault of a node has ended, but the node is stopped or hasn't shown itself."""
     view, now = assessment.view, assessment.now
-    if incident.sides or incident.ended or assessment.is_external:
-        return False
-    if not incident.stage("back").began or has_failed_again(assessment, incident):
+    if incident.sides or assessment.is_external or not incident.stage("back").began:
         return False
     is_stopped = liveness(view, incident.subject, now) == "stopped"
     return is_stopped or not has_returned(view, incident, now)
@@ -97,9 +102,7 @@ def _nodes_silent_again(assessment: Assessment, incident: Incident) -> list[Node
     """
     view, membership = assessment.view, assessment.membership
     returned_at = incident.stage("back").ended
-    if incident.ended or not returned_at or not is_inspected(view):
-        return []
-    if has_failed_again(assessment, incident):
+    if not returned_at or not is_inspected(view):
         return []
     names: list[NodeId] = []
     for name in filter(membership.subjects.__contains__, incident.subjects):
@@ -114,13 +117,6 @@ def _nodes_silent_again(assessment: Assessment, incident: Incident) -> list[Node
         if is_silent:
             names.append(name)
     return names
-
-
-def _describe_incidents(assessment: Assessment, incidents: Sequence[Incident]) -> list[Finding]:
-    if len(incidents) == 1:
-        return incident_findings(assessment, incidents[0])
-    failures = _several_failures_finding(assessment, incidents)
-    return drop_none(failures, pending_hints_finding(assessment))
 
 
 def _is_explained_by_adapter(assessment: Assessment) -> bool:
