@@ -28,31 +28,22 @@ from cluster.observe.state.nodes.agreement import (
 )
 from cluster.observe.view.format import counted, duration, joined
 from cluster.observe.view.memo import IdentityCache
-from cluster.observe.view.model import ClusterView, NodeView
+from cluster.observe.view.model import ClusterView
 from cluster.observe.view.rooms import RoomInstance, RoomsRecovery, RoomView
 from cluster.observe.wording.event_log import recovery_time_text
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 
 
-def can_host_rooms(node: NodeView | None, now: int, membership: MemberViews) -> bool:
-    """Return whether the rooms that a node last reported are presumed to be running.
-
-    An unread node is presumed to run unless its peers suspect it.
-    """
-    if node is None or node.departed:
-        return False
-    return is_live(node, now) or is_serving(node, membership)
-
-
 def room_host_liveness(view: ClusterView, now: int, membership: MemberViews) -> dict[NodeId, bool]:
     """Return, for each node that hosts or has hosted a room, whether its rooms are presumed to be
-    running.
+    running. An unread node is presumed to run unless its peers suspect it.
     """
-    return {
-        name: can_host_rooms(view.nodes.get(name), now, membership)
-        for name in view.rooms.instance_counts
-    }
+    alive = dict.fromkeys(view.rooms.instance_counts, False)
+    for name, node in view.nodes.items():
+        if name in alive and not node.departed:
+            alive[name] = is_live(node, now) or is_serving(node, membership)
+    return alive
 
 
 def is_instance_running(
@@ -116,7 +107,11 @@ def _check_all_rooms(view: ClusterView, now: int) -> RoomsHealth:
     rooms = view.rooms
     alive = room_host_liveness(view, now, member_agreement(view, now))
     down = {name for name, counts in alive.items() if rooms.instance_counts[name] and not counts}
-    down |= {n for n in alive if n not in down and _has_restarted(view, n)}
+    # The rooms that are listed for a restarted node might belong to its previous process.
+    for recovery in rooms.recoveries:
+        node = view.nodes.get(recovery.node)
+        if node is not None and node.name in alive and recovery.epoch < node.epoch:
+            down.add(recovery.node)
     twice: list[RoomView] = []
     failed: list[str] = []
     waiting: list[str] = []
@@ -133,7 +128,7 @@ def _check_all_rooms(view: ClusterView, now: int) -> RoomsHealth:
             failed.append(room.name)
         else:
             waiting.append(room.name)
-            longest = max(longest, now - _room_down_since_us(view, room, alive))
+            longest = max(longest, now - _room_down_since_us(view, room))
     running = sum(1 for name, count in rooms.instance_counts.items() if count and alive.get(name))
     return RoomsHealth(
         len(rooms.by_name), running, tuple(twice), tuple(failed), tuple(waiting), longest
@@ -150,41 +145,26 @@ def _is_merging_after_heal(assessment: Assessment) -> bool:
     return [each.code for each in room_health_findings(view, now)] == ["rooms-run-twice"]
 
 
-def _has_restarted(view: ClusterView, name: NodeId) -> bool:
-    """Return whether a node has restarted after a failure. If so, the rooms that are listed for it
-    might belong to its previous process.
-    """
-    node = view.nodes.get(name)
-    recoveries = view.rooms.recoveries
-    return node is not None and any(r.node == name and r.epoch < node.epoch for r in recoveries)
-
-
-def _room_down_since_us(view: ClusterView, room: RoomView, alive: dict[NodeId, bool]) -> int:
+def _room_down_since_us(view: ClusterView, room: RoomView) -> int:
     """Return the time at which a room stopped being served."""
     since = room.since
     for instance in room.instances:
-        since = max(
-            since,
-            instance.since
-            if instance.state != "serving"
-            else _host_stopped_at(view, instance, alive),
-        )
-        failure_times = [
-            r.began for r in view.rooms.recoveries
-            if r.node == instance.node and r.epoch == instance.epoch
-        ]  # fmt: skip
-        since = max(since, *failure_times, 0)
+        if instance.state == "serving":
+            since = max(since, _host_stopped_at(view, instance))
+        else:
+            since = max(since, instance.since)
+        for recovery in view.rooms.recoveries:
+            if (recovery.node, recovery.epoch) == (instance.node, instance.epoch):
+                since = max(since, recovery.began)
     return since
 
 
-def _host_stopped_at(
-    view: ClusterView, instance: RoomInstance, alive: dict[NodeId, bool]
-) -> TimeUs:
+def _host_stopped_at(view: ClusterView, instance: RoomInstance) -> TimeUs:
     """Return the time at which the node process that hosted a room instance stopped. Return 0 if
-    the process is still running or the time is unknown.
+    the time is unknown.
     """
     node = view.nodes.get(instance.node)
-    if node is None or node.epoch != instance.epoch or alive.get(instance.node, False):
+    if node is None or node.epoch != instance.epoch:
         return 0
     if node.cannot_respond and node.process_since:
         return node.process_since
@@ -242,7 +222,7 @@ def is_recovering(view: ClusterView, now: int, recovery: RoomsRecovery) -> bool:
     The count of recovered rooms can't answer this, because a room that also ran on the other side
     of a network partition never restarts.
     """
-    return not recovery.ended and any(
+    return any(
         (instance.node, instance.epoch) == (recovery.node, recovery.epoch)
         for name in check_rooms(view, now).waiting
         for instance in view.rooms.by_name[name].instances
