@@ -185,20 +185,12 @@ def run_health_checks(
     )
     entries += map(entry_of, concluded)
     entries.sort(key=_reading_position)
-    if not _needs_client_effect(entries, effect):
+    if not _needs_client_effect(_current_entries(entries), effect):
         entries = [entry for entry in entries if entry.finding.code != "client-effect"]
 
-    alarms: list[Entry] = []
-    notices: list[Entry] = []
-    current: list[Entry] = []
-    for entry in entries:
-        is_current = _representative(entry, entries) is entry
-        if is_current:
-            current.append(entry)
-        if entry.finding.alarm:
-            alarms.append(entry)
-        elif is_current:
-            notices.append(entry)
+    current = _current_entries(entries)
+    alarms = [entry for entry in entries if entry.finding.alarm]
+    notices = [entry for entry in current if not entry.finding.alarm]
     current = _with_lasting_cause(assessment, current)
     headlines = [_headline(alarm, entries, current) for alarm in alarms]
     generic = _generic_entries(entries)
@@ -219,7 +211,7 @@ def run_health_checks(
         problems=tuple(alarm.finding for alarm in alarms if alarm not in generic),
         state=state,
         effect=_final_effect(effect, state, current),
-        tone=worst_tone(entry.tone for entry in current),
+        tone=max((entry.tone for entry in current), key=_TONES.index, default="good"),
         evidence=evidence,
         unverified=unverified,
     )
@@ -227,8 +219,6 @@ def run_health_checks(
 
 def _with_measured_badge(assessment: Assessment, entry: Entry, effect: ClientEffect) -> Entry:
     """Lower the badge of an outage to DEGRADED while the nodes count requests that succeed."""
-    if entry.rule.state != "UNAVAILABLE":
-        return entry
     is_partial = False
     if entry.rule.name == "writes-refused/refusing":
         is_partial = effect.kind == "some-fail"
@@ -319,9 +309,13 @@ def _final_effect(
     return effect
 
 
-def _needs_client_effect(entries: Sequence[Entry], effect: ClientEffect) -> bool:
+def _current_entries(entries: Sequence[Entry]) -> list[Entry]:
+    """Return the entries that no other one supersedes."""
+    return [entry for entry in entries if _representative(entry, entries) is entry]
+
+
+def _needs_client_effect(current: Sequence[Entry], effect: ClientEffect) -> bool:
     """Return whether failing requests, or the effect of a cause, remain to be stated."""
-    current = [entry for entry in entries if _representative(entry, entries) is entry]
     if not current:
         return False
     if current[0].rule.concerns_data:
@@ -415,10 +409,6 @@ def _representative(entry: Entry, entries: Sequence[Entry]) -> Entry:
         if not (entry.rule.per_node and unexplained):
             return _representative(other, entries)
     return entry
-
-
-def worst_tone(tones: Iterable[Tone]) -> Tone:
-    return max(tones, key=_TONES.index, default="good")
 
 
 def _badge(assessment: Assessment, entries: Sequence[Entry]) -> ClusterState:

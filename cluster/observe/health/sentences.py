@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from cluster.observe.health.findings import Entry
-from cluster.observe.wording.finding_text import Wording, complete_step
+from cluster.observe.wording.finding_text import complete_step
 from cluster.values.members import NodeId
 
 
@@ -19,16 +19,6 @@ class Sentence(NamedTuple):
     """The form of the finding's next step that the sentence has, or an empty string."""
     quotes_effect: bool = False
     """Whether the sentence states the `ClientEffect`, with its nodes if it has any."""
-
-
-def sentence_of(entry: Entry, wording: Wording) -> Sentence:
-    """Create a sentence. One that only gives an effect explains none of its finding's nodes."""
-    finding, rule = entry.finding, entry.rule
-    nodes = finding.must_start if wording.step else ()
-    is_own_cause = entry.is_reported and not finding.cause
-    if wording.has_cause or is_own_cause or rule.part == "cause" or rule.per_node:
-        nodes += finding.nodes + finding.also_down
-    return Sentence(entry, f"{wording.text}.", nodes, wording.step)
 
 
 def named_nodes(sentences: Iterable[Sentence]) -> set[NodeId]:

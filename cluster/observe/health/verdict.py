@@ -25,7 +25,6 @@ from cluster.observe.health.sentences import (
     is_said,
     named_nodes,
     repeats,
-    sentence_of,
     without_repeats,
 )
 from cluster.observe.health.statements import info_finding, long_text, short_text, sorted_nodes
@@ -71,21 +70,17 @@ _SHORTEST: Final[dict[ClusterState | None, str]] = {
 _VERDICTS: Final = IdentityCache[StatusLine](8)
 
 
-def verdict(view: ClusterView, now: int) -> StatusLine:
+def verdict(view: ClusterView, now: int, *, is_ready: bool | None = None) -> StatusLine:
     """Return the cluster's health summary: the worst problem, which nodes have detected it, and the
     risk to data.
+
+    `is_ready` is None unless the verdict ends `status --wait`. If the cluster meets the conditions
+    of the wait, the rest of the recovery, such as anti-entropy, delays no restart.
     """
-    return _VERDICTS.get(view, now, lambda: _build_status_line(view, now))
+    return _VERDICTS.get(view, (now, is_ready), lambda: _build_status_line(view, now, is_ready))
 
 
-def verdict_after_wait(view: ClusterView, now: int, *, is_ready: bool) -> StatusLine:
-    """Return the verdict at the end of `status --wait`. If the cluster meets its conditions, the rest
-    of the recovery, such as anti-entropy, delays no restart.
-    """
-    return _build_status_line(view, now, is_ready=is_ready)
-
-
-def _build_status_line(view: ClusterView, now: int, *, is_ready: bool | None = None) -> StatusLine:
+def _build_status_line(view: ClusterView, now: int, is_ready: bool | None) -> StatusLine:
     report = assess_health(view, now)
     layout = _Layout(view, now, report, TEXT_MAX, is_dashboard=False)
     sentences = layout.cause_and_effect(report.entries)
@@ -115,9 +110,7 @@ def _build_status_line(view: ClusterView, now: int, *, is_ready: bool | None = N
 def _labelled(
     view: ClusterView, report: HealthReport, first: Sentence, *, is_ready: bool | None
 ) -> Sentence:
-    """Start the verdict of a cluster without alarms with a label, such as "Healthy". `is_ready` is
-    None unless the verdict ends a wait.
-    """
+    """Start the verdict of a cluster without alarms with a label, such as "Healthy"."""
     is_healthy = report.tone == "good" and _is_serving(report)
     if report.alarms:
         return first
@@ -320,9 +313,7 @@ class _Layout(NamedTuple):
         for count in range(len(causes), 0, -1):
             yield causes[:count] + self._unnamed_failures(causes[:count])
         # A narrow banner keeps its first cause, unless that is a recovery.
-        can_omit_first = not self.is_dashboard or all(
-            cause.rule.state == "RECOVERING" for cause in causes[:1]
-        )
+        can_omit_first = not self.is_dashboard or all(cause.is_good_news for cause in causes[:1])
         if can_omit_first and (failures := self._unnamed_failures([])):
             yield failures
         for count in range(len(causes) - 1, 0, -1):
@@ -493,8 +484,6 @@ class _Layout(NamedTuple):
 
     def _is_only_absence(self, sentence: Sentence) -> bool:
         """Return whether a sentence says only that its nodes are absent."""
-        if not sentence.nodes:
-            return False
         absence = absences_text(self.view, self.now, dict.fromkeys(sentence.nodes, "down"))
         return sentence == self._worded(sentence.entry, Wording(absence))
 
@@ -598,10 +587,15 @@ class _Layout(NamedTuple):
         return self._worded(entry, wording)
 
     def _worded(self, entry: Entry, wording: Wording) -> Sentence:
-        sentence = sentence_of(entry, wording)
-        effect = self.report.effect
+        """Create a sentence. One that only gives an effect explains none of its finding's nodes."""
+        finding, rule, effect = entry.finding, entry.rule, self.report.effect
+        nodes = finding.must_start if wording.step else ()
+        is_own_cause = entry.is_reported and not finding.cause
+        if wording.has_cause or is_own_cause or rule.part == "cause" or rule.per_node:
+            nodes += finding.nodes + finding.also_down
         forms = filter(None, (effect.text, effect.short, effect.where))
-        return sentence._replace(quotes_effect=any(form in wording.text for form in forms))
+        quotes_effect = any(form in wording.text for form in forms)
+        return Sentence(entry, f"{wording.text}.", nodes, wording.step, quotes_effect)
 
 
 def _join(sentences: Iterable[Sentence]) -> str:

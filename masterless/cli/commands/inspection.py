@@ -332,14 +332,14 @@ def _print_status(
     """
     from msgspec.structs import replace
 
-    from cluster.observe.health.verdict import verdict, verdict_after_wait
+    from cluster.observe.health.verdict import verdict
     from masterless.cli.text.json_text import to_json
     from masterless.cli.text.status import status_text, summary_lines, with_applicable_advice
     from masterless.cli.text.status_report import build_status, predict_outage
 
     report, line = build_status(view, now), verdict(view, now)
     if args.wait is not None:
-        line = verdict_after_wait(view, now, is_ready=not waiting_for)
+        line = verdict(view, now, is_ready=not waiting_for)
         is_fine = report.fine and not waiting_for
         report = replace(report, verdict=line.full_text, fine=is_fine, waiting_for=waiting_for)
     if args.without:
