@@ -40,7 +40,11 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     lasting = [entry.finding for entry in report.entries[:1] if entry.rule.absorbs]
 
     def position_of(entry: Entry) -> int:
-        return -1 if entry.finding in lasting else _advice_rank(entry)
+        if entry.finding in lasting:
+            return -1
+        if entry.rule.advised_as:
+            return RANKS[entry.rule.advised_as]
+        return rank_of(entry.finding.code, entry.finding.subcode)
 
     findings_by_advice: dict[Advice, list[Finding]] = {}
     positions: dict[Advice, int] = {}
@@ -55,12 +59,6 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     for advice in sorted(positions, key=positions.__getitem__):
         steps += advice(Case(assessment, findings_by_advice.get(advice, []), alarms))
     return sorted(steps, key=_urgency)
-
-
-def _advice_rank(entry: Entry) -> int:
-    if entry.rule.advised_as:
-        return RANKS[entry.rule.advised_as]
-    return rank_of(entry.finding.code, entry.finding.subcode)
 
 
 def _urgency(step: AdviceStep) -> int:

@@ -96,7 +96,7 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
             f for f in view.adapter_findings if f.code == "recovery-progress" and f.next_step
         )
         steps = [step for each in reminders for step in (each.next_step, each.short_step)]
-        return [*outlooks, *(_next_step_text_variants(steps, "Next step") if steps else ())]
+        return [*outlooks, *_next_step_text_variants(steps, "Next step")]
     texts = [full_finding_text(view, unexplained[0]), headline(unexplained[0], brief=True)]
     return [*outlooks, *(f"Unresolved: {text}." for text in texts), "A problem is unresolved."]
 

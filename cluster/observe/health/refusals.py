@@ -17,7 +17,7 @@ from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.stability import instabilities
 from cluster.observe.state.sides import last_heal_at
 from cluster.observe.view.format import joined
-from cluster.observe.view.model import ClusterView, NodeView
+from cluster.observe.view.model import ClusterView, NodeView, OperationOutcomeCounts
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId
 from cluster.values.request_errors import RequestService
@@ -29,13 +29,6 @@ STALE_US: Final = 2_000_000
 """Microseconds without new results after which the workload is ignored."""
 TRIED_LEAST: Final = 5
 """Minimum number of operations from which a success rate counts as low."""
-
-
-class SuccessRate(NamedTuple):
-    """The number of attempted and of successful operations within the last `SPAN_US`."""
-
-    tried: int
-    answered: int
 
 
 class MeasuredFailures(NamedTuple):
@@ -64,15 +57,16 @@ def measured_failures(view: ClusterView, now: int) -> MeasuredFailures | None:
     """
     nodes = currently_failing_nodes(view, now, "keys")
     names = tuple(node.name for node in nodes)
-    rate = _workload_success_rate(view, now)
-    if rate is not None and rate.tried:
+    tallies = _current_tallies(view, now)
+    if tried := sum(each.tried for each in tallies):
+        succeeded = sum(each.succeeded for each in tallies)
         accounts = incident_accounts(view, now)
         is_recovered = bool(accounts) and all(each.ended for each in accounts)
         is_leftover = is_recovered and now - SPAN_US < _last_leftover_at(view, "keys")
-        if rate.answered == rate.tried or is_leftover:
+        if succeeded == tried or is_leftover:
             return None
-        is_frequent = rate.tried >= TRIED_LEAST and rate.answered < MIN_SUCCESS_RATE * rate.tried
-        share = 1 - rate.answered / rate.tried
+        is_frequent = tried >= TRIED_LEAST and succeeded < MIN_SUCCESS_RATE * tried
+        share = 1 - succeeded / tried
         return MeasuredFailures(share, SPAN_US, is_frequent, names, _paused_culprits(view, now))
     if not nodes:
         return None
@@ -164,10 +158,9 @@ def _last_leftover_at(view: ClusterView, service: RequestService) -> int:
     return returned_at + timeout_us
 
 
-def _workload_success_rate(view: ClusterView, now: int) -> SuccessRate | None:
-    """Return the outcomes of the workload's current operations, or None if no workload runs."""
+def _current_tallies(view: ClusterView, now: int) -> list[OperationOutcomeCounts]:
+    """Return the outcomes of the workload's operations in the last `SPAN_US`, if a workload runs."""
     tallies = view.court.operation_counts
     if not tallies or now - tallies[-1].at > STALE_US:
-        return None
-    current = [tally for tally in tallies if tally.at > tallies[-1].at - SPAN_US]
-    return SuccessRate(sum(each.tried for each in current), sum(each.succeeded for each in current))
+        return []
+    return [tally for tally in tallies if tally.at > tallies[-1].at - SPAN_US]

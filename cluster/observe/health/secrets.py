@@ -48,8 +48,6 @@ def find_secret_mismatch(view: ClusterView, membership: MemberViews, now: int) -
     sides.
     """
     groups = membership.network_groups or _group_by_rejected_secret(view, membership, now)
-    if not groups:
-        return None
     refused = _sides_with_rejected_packets(view, groups, now)
     if not refused:
         return None
@@ -99,8 +97,6 @@ def _group_by_rejected_secret(view: ClusterView, membership: MemberViews, now: i
             outside.append(name)
         else:
             inside.append(name)
-    if not outside:
-        return ()
     return tuple(sorted((tuple(inside), tuple(outside)), key=len, reverse=True))
 
 

@@ -41,7 +41,6 @@ JOINING_US: Final = 3_000_000
 """
 COMPARING_US: Final = 300_000_000
 """Microseconds after a member's return in which a pending comparison belongs to its recovery."""
-RINGS: Final = "different rings are in use"
 
 
 def check_membership(assessment: Assessment) -> Iterator[Finding]:
@@ -231,7 +230,7 @@ def check_rings(assessment: Assessment) -> Iterator[Finding]:
         return
     outdated = nodes_with_minority_ring(view, membership)
     if not outdated:
-        yield Finding("views-differ", f"{count} {RINGS}", subcode="rings-differ")
+        yield Finding("views-differ", f"{count} different rings are in use", subcode="rings-differ")
     elif membership.all_agree and not view.adapter_findings:
         text = f"{with_verb(outdated, 'has', 'have')} a different {ring.range_noun} table"
         yield info_finding("tables-differ", text, nodes=outdated)

@@ -45,14 +45,10 @@ def check_slow_nodes(assessment: Assessment) -> Iterator[Finding]:
         if part == "link" and ping is None:
             step = LOOPBACK_STEP
         own, peers = map(duration, delays_us)
-        impact, cause = (
-            f"The {part} of {name} is slow",
-            f"{symptom} {own}, against {peers} on its peers",
-        )
         yield diagnosed_finding(
             "node-slow",
-            impact,
-            cause,
+            f"The {part} of {name} is slow",
+            f"{symptom} {own}, against {peers} on its peers",
             nodes=(name,),
             next_step=step.format(name, ping=ping),
             subcode=part,

@@ -39,6 +39,11 @@ from cluster.values.observer.request_failures import FailureKind, RequestFailure
 
 NOTICING_US: Final = 30_000_000
 """Time without a suspicion after which a node that refuses connections is probably healthy."""
+_SHARED_FAILURES: Final = {
+    REFUSES: "refuse connections",
+    OVERLOADED: "are overloaded with connections",
+    REQUIRES_TLS: "require TLS",
+}
 
 
 def check_http_apis(assessment: Assessment) -> Iterator[Finding]:
@@ -47,16 +52,16 @@ def check_http_apis(assessment: Assessment) -> Iterator[Finding]:
     overloaded = [name for name in failing if view.nodes[name].window_fails == OVERLOADED]
     encrypted = [name for name in failing if view.nodes[name].window_fails == REQUIRES_TLS]
     if unreachable := [name for name in failing if name not in (*overloaded, *encrypted)]:
-        yield _failing_api_finding(assessment, unreachable)
+        yield _failing_api_finding(view, unreachable)
     if encrypted:
         yield replace(
-            _failing_api_finding(assessment, encrypted),
+            _failing_api_finding(view, encrypted),
             next_step=_next_step("requires-tls"),
             short_step="enable TLS on all nodes",
         )
     if overloaded:
         yield replace(
-            _failing_api_finding(assessment, overloaded),
+            _failing_api_finding(view, overloaded),
             subcode="http-overloaded",
             short=f"{with_verb(overloaded, 'has', 'have')} too many connections",
             next_step=_next_step("overloaded"),
@@ -69,12 +74,23 @@ def _next_step(kind: FailureKind) -> str:
     return uncapitalize(FAILURE_TABLE[kind].step, ()).removesuffix(".")
 
 
-def _failing_api_finding(assessment: Assessment, names: list[NodeId]) -> Finding:
-    impact, cause = _api_impact_and_cause(assessment.view, names, len(names))
-    short, _ = _api_impact_and_cause(assessment.view, names)
+def _failing_api_finding(view: ClusterView, names: list[NodeId]) -> Finding:
+    failures = {view.nodes[name].window_fails for name in names}
+    clients = "http:// clients" if failures == {REQUIRES_TLS} else "clients"
+    predicate = f"{singular_or_plural(names, 'is', 'are')} not serving {clients}"
+    if failures == {HANGS} and has_unstable_link(view, view.at, names):
+        predicate = "might not be serving clients"  # Probes get lost.
+    failure, *others = failures
+    if len(names) == 1:
+        cause = f"its HTTP API {api_failure_text(failure)}"
+    elif failure in _SHARED_FAILURES and not others:
+        cause = f"their HTTP APIs {_SHARED_FAILURES[failure]}"
+    else:
+        cause = "their HTTP APIs do not respond"
+    short = f"{joined(names)} {predicate}"
     return Finding(
         "member-away",
-        impact,
+        f"{joined(names, len(names))} {predicate}",
         cause,
         tuple(names),
         subcode="http-fails",
@@ -94,31 +110,9 @@ def nodes_with_failing_api(view: ClusterView, membership: MemberViews) -> list[N
     ]
 
 
-def _api_impact_and_cause(
-    view: ClusterView, names: list[NodeId], max_names: int = 5
-) -> tuple[str, str]:
-    """Return the impact and the cause of failing HTTP APIs."""
-    failures = {view.nodes[name].window_fails for name in names}
-    impact = f"{with_verb(names, 'is', 'are', max_names)} not serving clients"
-    if failures == {HANGS} and has_unstable_link(view, view.at, names):
-        impact = f"{joined(names, max_names)} might not be serving clients"  # Probes get lost.
-    if failures == {REQUIRES_TLS}:
-        impact = f"{with_verb(names, 'is', 'are', max_names)} not serving http:// clients"
-    if len(names) == 1:
-        symptom = api_failure_text(failures.pop())
-        return impact, f"its HTTP API {symptom}"
-    symptom = "refuse connections" if failures == {REFUSES} else "do not respond"
-    if failures == {OVERLOADED}:
-        symptom = "are overloaded with connections"
-    elif failures == {REQUIRES_TLS}:
-        symptom = "require TLS"
-    return impact, f"their HTTP APIs {symptom}"
-
-
 def api_failure_text(failure_code: str) -> str:
     """Return the display text for a stored value of `NodeView.window_fails`."""
-    texts = {REFUSES: "refuses connections", HANGS: "accepts connections but does not respond"}
-    return texts.get(failure_code, failure_code)
+    return "accepts connections but does not respond" if failure_code == HANGS else failure_code
 
 
 def check_silent_members(assessment: Assessment) -> Iterator[Finding]:
@@ -210,9 +204,8 @@ def _refusal_warning(view: ClusterView, now: int, silent: list[NodeId]) -> Findi
     text = f"{with_verb(names, 'refuses', 'refuse')} connections"
     if now - max(view.nodes[name].process_since for name in names) >= NOTICING_US:
         return _silence_warning("refused", names, text)
-    if len(names) > 1:
-        return _silence_warning("refused-unnoticed", names, text)
-    return _silence_warning("refused-unnoticed", names, text, undetected_failure_text(view))
+    detail = undetected_failure_text(view) if len(names) == 1 else ""
+    return _silence_warning("refused-unnoticed", names, text, detail)
 
 
 def _failed_poll_warning(view: ClusterView, silent: list[NodeId]) -> Finding | None:
@@ -255,7 +248,9 @@ def request_advice(case: Case) -> Iterator[AdviceStep]:
         # A refusal without an alarm comes from an address that might be valid only on another host.
         has_alarm = any(assessment.view.nodes[name].window_fails for name in names)
         if kind in ("unreachable", "refused") and not has_alarm:
-            yield _route_step(assessment, names, text)
+            if retry := _other_address_step(assessment, names):
+                text = f"{retry} If that fails too, {text[0].lower()}{text[1:]}"
+            yield AdviceStep(f"{text} {ADD_ROUTE}", action="open-route", nodes=names)
         elif text:
             yield AdviceStep(text)
 
@@ -283,12 +278,6 @@ def _is_silence_unexplained(assessment: Assessment, name: NodeId) -> bool:
     # A node that has just stopped reporting had a route. Its peers will soon show whether it has failed.
     is_reporting = name in assessment.membership.observers
     return is_reporting or view.nodes[name].reported_at < assessment.now - _DETECTION_US
-
-
-def _route_step(assessment: Assessment, names: list[NodeId], check: str) -> AdviceStep:
-    if retry := _other_address_step(assessment, names):
-        check = f"{retry} If that fails too, {check[0].lower()}{check[1:]}"
-    return AdviceStep(f"{check} {ADD_ROUTE}", action="open-route", nodes=names)
 
 
 def _other_address_step(assessment: Assessment, unread: Sequence[NodeId]) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import partial
 from typing import Final
 
@@ -54,12 +54,14 @@ def check_replicas(assessment: Assessment) -> list[Finding]:
     if shortfall is None and backlogged:
         text = f"{with_verb(backlogged, 'is', 'are')} missing recent writes"
         return [info_finding("replicas-reduced", text, subcode="hint-backlog", nodes=backlogged)]
-    if shortfall is None and assessment.unrepaired:
-        return [_unrepaired_finding(sorted_nodes(assessment.unrepaired))]
+    if shortfall is None and (names := sorted_nodes(assessment.unrepaired)):
+        text = f"Some replicas on {joined(names)} may lack writes"
+        short = "Some replicas may lack writes"
+        return [info_finding("replicas-available", text, short, subcode="unrepaired", nodes=names)]
     if shortfall is None:
         return [_full_replication_finding(ring)]
-    if shortfall.have and _is_rebalancing(assessment, ring):
-        return []
+    if shortfall.have and _receiving_nodes(assessment) and not _absent_owners(assessment, ring):
+        return []  # The replicas are missing only because they are moving.
     return [_shortfall_finding(assessment, ring, shortfall)]
 
 
@@ -81,18 +83,15 @@ def check_empty_cluster(assessment: Assessment) -> Iterator[Finding]:
     yield info_finding("cluster-empty", "The cluster is empty: it stores no keys")
 
 
-def check_transfers(assessment: Assessment) -> Iterator[Finding]:
-    """Report the transfers that aren't part of the recovery from a failure."""
-    if receivers := _receiving_nodes(assessment):
-        yield _partition_transfers_finding(receivers)
-
-
-def _partition_transfers_finding(nodes: list[NodeView]) -> Finding:
-    """Return a status message about running and cancelled partition transfers."""
+def check_transfers(assessment: Assessment) -> list[Finding]:
+    """Report the running and cancelled transfers that aren't part of the recovery from a failure."""
+    nodes = _receiving_nodes(assessment)
+    if not nodes:
+        return []
     names = [node.name for node in nodes]
     if any(node.ring is not None and node.ring.slots for node in nodes):
         text = f"{with_verb(names, 'is', 'are')} still syncing"
-        return info_finding("partitions-copying", text, subcode="running", nodes=names)
+        return [info_finding("partitions-copying", text, subcode="running", nodes=names)]
     running, cancelled = Counter[NodeId](), Counter[NodeId]()
     for node in nodes:
         for row in node.transfers.values():
@@ -113,9 +112,8 @@ def _partition_transfers_finding(nodes: list[NodeView]) -> Finding:
         verb = "was" if cancelled.total() == 1 else "were"
         texts.append(f"{amount} to {joined(list(cancelled))} {verb} cancelled (see `resume`)")
         shorts.append(f"{amount} {verb} cancelled")
-    return info_finding(
-        "partitions-copying", "; ".join(texts), "; ".join(shorts), subcode=subcode, nodes=names
-    )
+    text, short = "; ".join(texts), "; ".join(shorts)
+    return [info_finding("partitions-copying", text, short, subcode=subcode, nodes=names)]
 
 
 def check_returning_data(assessment: Assessment) -> Iterator[Finding]:
@@ -129,11 +127,6 @@ def _receiving_nodes(assessment: Assessment) -> list[NodeView]:
         return []
     stalled = nodes_not_replicating(assessment.view)
     return [node for node in assessment.live_nodes if node.filling and node.name not in stalled]
-
-
-def _is_rebalancing(assessment: Assessment, ring: RingTable) -> bool:
-    """Return whether replicas are missing only because they are moving."""
-    return bool(_receiving_nodes(assessment)) and not _absent_owners(assessment, ring)
 
 
 def _absent_owners(assessment: Assessment, ring: RingTable) -> list[NodeId]:
@@ -166,12 +159,6 @@ def _shortfall_finding(
     if not assessment.is_external:
         short = f"{'All' if count == ring.partitions else 'Some'} keys have {remaining}"
     return info_finding("replicas-reduced", text, short, subcode=subcode)
-
-
-def _unrepaired_finding(names: Sequence[NodeId]) -> Finding:
-    text = f"Some replicas on {joined(names)} may lack writes"
-    short = "Some replicas may lack writes"
-    return info_finding("replicas-available", text, short, subcode="unrepaired", nodes=names)
 
 
 def _full_replication_finding(ring: RingTable) -> Finding:
