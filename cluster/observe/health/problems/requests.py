@@ -8,10 +8,7 @@ from typing import Final
 
 from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.problems.clients import client_effect
-from cluster.observe.health.problems.nodes.absent_nodes import (
-    member_state_text,
-    unhealthy_nodes_by_state,
-)
+from cluster.observe.health.problems.nodes.absent_nodes import unhealthy_nodes_by_state
 from cluster.observe.health.problems.request_errors import error_reasons
 from cluster.observe.health.problems.room_code import check_room_code
 from cluster.observe.health.problems.storage.data import COPYING_US, check_availability
@@ -146,7 +143,8 @@ def check_disks(assessment: Assessment) -> Iterator[Finding]:
     names = unhealthy_nodes_by_state(view, now).get("refusing", [])
     if names:
         text, short = _disk_texts(view, names)
-        impact = member_state_text("refusing", names)
+        disks = singular_or_plural(names, "its disk rejects", "their disks reject")
+        impact = f"{joined(names, len(names))} cannot store writes: {disks} them"
         if is_outage:
             effect = client_effect(assessment)
             several = f"the disks of {joined(names, len(names))} reject"

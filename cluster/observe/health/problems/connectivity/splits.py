@@ -11,19 +11,15 @@ from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.incidents import split_sides_text
 from cluster.observe.health.problems.clients import client_effect
 from cluster.observe.health.problems.masters import term_suffix
-from cluster.observe.health.problems.nodes.absent_nodes import (
-    cut_off_nodes,
-    member_state_text,
-    unexplained_states,
-)
+from cluster.observe.health.problems.nodes.absent_nodes import cut_off_nodes, member_state_text
 from cluster.observe.health.problems.nodes.slow_nodes import STALL_CAUSES, reports_stalls
 from cluster.observe.health.rule import Rule, family
 from cluster.observe.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
 from cluster.observe.health.statements import info_finding, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
-from cluster.observe.state.assessment import Assessment, Side, assess
+from cluster.observe.state.assessment import Assessment, Side
 from cluster.observe.state.incident_accounts import incident_accounts
-from cluster.observe.state.nodes.agreement import MemberViews, NodeGroups, member_agreement
+from cluster.observe.state.nodes.agreement import MemberViews, NodeGroups
 from cluster.observe.state.nodes.forgotten import ForgetConflict, find_forget_conflict
 from cluster.observe.state.system import down_since_first_poll, engine_info
 from cluster.observe.view.format import (
@@ -70,15 +66,21 @@ def check_split(assessment: Assessment) -> Iterator[Finding]:
     if not assessment.is_split:
         return
     groups = tuple(side.nodes for side in assessment.sides)
+    age = _split_age(view, now, groups)
     if not _is_detected(membership):
+        subcode = "split"
         if membership.split.is_injected:
+            subcode = "cut-off"
             yield _split_alarm(groups)
-        yield _undetected_split_finding(view, now, groups)
+        text = short = split_sides_text(groups)
+        if age:
+            text += f" ({age})"
+        yield info_finding("several-failed", text, short, subcode=subcode, nodes=chain(*groups))
         has_quorum = any(side.service != "no-quorum" for side in assessment.sides)
         if assessment.architecture == "majority" and not has_quorum:
             yield from split_service_findings(assessment)
         return
-    yield split_sides_finding(view, now, groups)
+    yield split_sides_finding(view, groups, age)
     if not assessment.is_external:
         yield from split_service_findings(assessment)
 
@@ -105,8 +107,8 @@ def _split_alarm(sides: NodeGroups) -> Finding:
     return Finding("split", impact, nodes=tuple(chain(*sides)), subcode="even")
 
 
-def _split_began(view: ClusterView, now: int, groups: NodeGroups) -> int | None:
-    """Return the time of the earliest unresolved failure among the nodes of a split, if known."""
+def _split_age(view: ClusterView, now: int, groups: NodeGroups) -> str:
+    """Return the age of the earliest unresolved failure among the nodes of a split, or "" if unknown."""
     members = set(chain(*groups))
     failures = [
         each
@@ -114,28 +116,16 @@ def _split_began(view: ClusterView, now: int, groups: NodeGroups) -> int | None:
         if not each.ended and (each.sides or each.subject in members)
     ]
     if not failures:
-        return None
+        return ""
     # Nodes that are still unreachable take precedence over nodes that are rejoining.
     first = min(failures, key=lambda each: (bool(each.stage("back").began), each.began))
-    if down_since_first_poll(view, first):
-        return None
-    return first.began
+    if not first.began or down_since_first_poll(view, first):
+        return ""
+    return duration(now - first.began)
 
 
-def _undetected_split_finding(view: ClusterView, now: int, groups: NodeGroups) -> Finding:
-    text = short = split_sides_text(groups)
-    if began := _split_began(view, now, groups):
-        text += f" ({duration(now - began)})"
-    subcode = "split"
-    if member_agreement(view, now).split.is_injected:
-        subcode = "cut-off"
-    return info_finding("several-failed", text, short, subcode=subcode, nodes=chain(*groups))
-
-
-def split_sides_finding(view: ClusterView, now: int, groups: NodeGroups) -> Finding:
-    state = "is split"
-    if began := _split_began(view, now, groups):
-        state = f"has been split for {duration(now - began)}"
+def split_sides_finding(view: ClusterView, groups: NodeGroups, age: str) -> Finding:
+    state = f"has been split for {age}" if age else "is split"
     sides = " | ".join(join_spaced(group, 8) for group in groups)
     if len(sides) > NAMED_MAX:  # Long names are counted, not abbreviated.
         sides = " | ".join(join_spaced(group, 1) for group in groups)
@@ -229,13 +219,16 @@ def network_advice(case: Case) -> Iterator[AdviceStep]:
     """Yield the steps for running nodes that can't reach each other."""
     if not case.allows_usual_repairs:
         return
-    view, now, cut_off = case.assessment.view, case.assessment.now, cut_off_nodes(case)
-    symptom = member_state_text("cut-off", cut_off) if cut_off else "The network is split"
-    unexplained = unexplained_states(case)
+    assessment = case.assessment
+    view, now = assessment.view, assessment.now
     if conflict := find_forget_conflict(view, now):
-        has_master = case.assessment.architecture != "masterless"
+        has_master = assessment.architecture != "masterless"
         yield from _forget_conflict_advice(conflict, has_master=has_master)
-    elif separated := cut_off or [n for n in _separated_nodes(view, now) if n in unexplained]:
+        return
+    separated, symptom = _separated_nodes(case), "The network is split"
+    if cut_off := cut_off_nodes(case):
+        separated, symptom = cut_off, member_state_text("cut-off", cut_off)
+    if separated:
         step = _split_advice(view, now, separated, symptom)
         yield step._replace(action="check-network", nodes=separated)
 
@@ -263,10 +256,10 @@ def lone_node_advice(case: Case) -> Iterator[AdviceStep]:
     yield AdviceStep(f"{check}, and {ports}. {addition}", (f"{check}.",))
 
 
-def _separated_nodes(view: ClusterView, now: int) -> list[NodeId]:
-    """Return the nodes that aren't on the largest side of a split."""
-    sides = sorted((side.nodes for side in assess(view, now).sides), key=len, reverse=True)
-    return [name for side in sides[1:] for name in side] + assess(view, now).unjoined
+def _separated_nodes(case: Case) -> list[NodeId]:
+    """Return the nodes that aren't on the largest side of a split, unless they are misconfigured."""
+    sides = sorted((side.nodes for side in case.assessment.sides), key=len, reverse=True)
+    return [n for n in chain(*sides[1:], case.assessment.unjoined) if n not in case.misconfigured]
 
 
 def _forget_conflict_advice(conflict: ForgetConflict, *, has_master: bool) -> Iterator[AdviceStep]:

@@ -23,7 +23,7 @@ from cluster.observe.state.nodes.agreement import (
 )
 from cluster.observe.state.nodes.diagnoses import ABSENT, passing_suspects
 from cluster.observe.state.nodes.liveness import has_exited, liveness
-from cluster.observe.state.nodes.node_states import NodeState, node_state, node_states
+from cluster.observe.state.nodes.node_states import node_state, node_states
 from cluster.observe.state.nodes.removal import will_be_removed
 from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.state.system import (
@@ -38,7 +38,7 @@ from cluster.observe.view.format import (
     singular_or_plural,
     with_verb,
 )
-from cluster.observe.view.model import DEMO_LAUNCHERS, ClusterView, Launcher
+from cluster.observe.view.model import DEMO_LAUNCHERS, ClusterView, Launcher, NodeView
 from cluster.observe.wording.commands import (
     PLACEHOLDER,
     majority_address,
@@ -121,9 +121,6 @@ def member_state_text(state: str, names: list[NodeId], max_names: int | None = N
     if state == "cut-off":
         pronoun = singular_or_plural(names, "it", "them")
         return f"{subject} running, but the other nodes cannot reach {pronoun}"
-    if state == "refusing":
-        disks = singular_or_plural(names, "its disk rejects", "their disks reject")
-        return f"{joined(names, max_names)} cannot store writes: {disks} them"
     if state == "gone":
         return f"{subject} down"
     return f"{subject} {state}"
@@ -174,13 +171,10 @@ def absence_advice(case: Case) -> Iterator[AdviceStep]:
     assessment = case.assessment
     view, keepers = assessment.view, assessment.keepers  # `keeper_advice` has their first step.
     states, reporting = node_states(view, assessment.now), assessment.membership.observers
-    unexplained, cut_off = unexplained_states(case), cut_off_nodes(case)
-    hung = [name for name, state in states.items() if state.hung]
-    if hung:
-        verb = "is" if len(hung) == 1 else "are"
+    if hung := [name for name, state in states.items() if state.hung]:
         resume = f"resume a paused process with {resume_command(view, hung)}"
         yield AdviceStep(
-            f"{joined(hung, len(hung))} {verb} {silence_causes()}: check the host, and {resume}.",
+            f"{with_verb(hung, 'is', 'are', len(hung))} {silence_causes()}: check the host, and {resume}.",
             (
                 f"Check {_with_addresses(view, hung)}, and {resume}.",
                 f"Check {joined(hung)}, and {resume}.",
@@ -190,7 +184,8 @@ def absence_advice(case: Case) -> Iterator[AdviceStep]:
         )
     if killed := [name for name in killed_in_demo(assessment) if name not in keepers]:
         yield _restart_step(view, killed, view.launcher)
-        unexplained = {name: state for name, state in unexplained.items() if name not in killed}
+    explained = case.misconfigured.union(killed)
+    unexplained = {name: state for name, state in states.items() if name not in explained}
     suspects = [n for n, s in unexplained.items() if s.word == "suspect" and n not in reporting]
     suspects = [name for name in suspects if name not in keepers]
     # On the launcher's machine, an exit would have closed the node's port.
@@ -205,7 +200,7 @@ def absence_advice(case: Case) -> Iterator[AdviceStep]:
             nodes=others,
         )
     down = [name for name, state in unexplained.items() if state.word in ("dead", "removed")]
-    lost = [name for name in down if name not in (*cut_off, *hung)]
+    lost = [name for name in down if not states[name].is_separated and name not in hung]
     can_restart = not case.emptied.issuperset(lost)
     to_restart = set(silent + exited + (lost if can_restart else [])).difference(keepers)
     to_restart.update(_irremovable_leavers(assessment))
@@ -213,20 +208,17 @@ def absence_advice(case: Case) -> Iterator[AdviceStep]:
     lost += [name for name in keepers if name in states and states[name].word == "left"]
     if not lost:
         return
-    if assessment.architecture == "masterless":
-        yield from _replacement_advice(assessment, lost, can_restart=can_restart)
-    else:
+    if assessment.architecture != "masterless":
         yield from _replacement_advice_with_master(assessment, lost)
-
-
-def unexplained_states(case: Case) -> dict[NodeId, NodeState]:
-    states = node_states(case.assessment.view, case.assessment.now)
-    return {name: state for name, state in states.items() if name not in case.misconfigured}
+        return
+    if can_restart:
+        yield _empty_start_advice(assessment, lost)
+    yield _forget_advice(assessment, sorted_nodes(lost))
 
 
 def cut_off_nodes(case: Case) -> list[NodeId]:
-    states = unexplained_states(case)
-    return [name for name, state in states.items() if state.is_separated]
+    states = node_states(case.assessment.view, case.assessment.now)
+    return [n for n, state in states.items() if state.is_separated and n not in case.misconfigured]
 
 
 def _irremovable_leavers(assessment: Assessment) -> Sequence[NodeId]:
@@ -301,9 +293,12 @@ def _restart_command(assessment: Assessment, name: NodeId) -> str:
     """
     commands = assessment.view.restart_commands
     is_up_running = any(node.name in commands for node in assessment.live_nodes)
-    has_departed = has_left(assessment.view.nodes[name], assessment.membership)
-    has_exited = assessment.diagnoses[name] == "stopped" or has_departed
-    return commands.get(name, "") if is_up_running and has_exited else ""
+    has_stopped = _has_stopped(assessment, assessment.view.nodes[name])
+    return commands.get(name, "") if is_up_running and has_stopped else ""
+
+
+def _has_stopped(assessment: Assessment, node: NodeView) -> bool:
+    return assessment.diagnoses[node.name] == "stopped" or has_left(node, assessment.membership)
 
 
 def _exited_nodes_of_up(assessment: Assessment) -> Sequence[NodeId]:
@@ -315,10 +310,7 @@ def _exited_nodes_of_up(assessment: Assessment) -> Sequence[NodeId]:
         if name in assessment.view.forgotten:
             continue  # Its process exits as soon as it meets a peer.
         node = assessment.view.nodes.get(name)
-        is_gone = (
-            node is None or has_left(node, assessment.membership) or node.window_fails == REFUSES
-        )
-        if is_gone or assessment.diagnoses[name] == "stopped":
+        if node is None or node.window_fails == REFUSES or _has_stopped(assessment, node):
             exited.append(name)
     return sorted_nodes(exited)
 
@@ -362,15 +354,6 @@ def _restart_step(view: ClusterView, lost: Sequence[NodeId], launcher: Launcher)
     return AdviceStep.of_parts(
         [f"To bring {names} back, {step}.", *checks], shorter, "restart", lost
     )
-
-
-def _replacement_advice(
-    assessment: Assessment, lost: Sequence[NodeId], *, can_restart: bool
-) -> Iterator[AdviceStep]:
-    forget = _forget_advice(assessment, sorted_nodes(lost))
-    if can_restart:
-        yield _empty_start_advice(assessment, lost)
-    yield forget
 
 
 def _empty_start_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep:
@@ -440,26 +423,21 @@ def _forget_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep
         f"{condition}, run {command}, which {warning}.",
         f"{condition}, use `forget`, which {warning}.",
     )
-    quorum = max(assessment.write_quorum, assessment.read_quorum)
-    remaining = set(assessment.ring.members if assessment.ring else ()).difference(lost)
-    remaining.update(node.name for node in assessment.live_nodes if is_waiting_to_join(node))
-    if assessment.architecture == "masterless" and 0 < len(remaining) < quorum:
-        text += f" Requests that need a quorum of {quorum} then fail until you add a node."
-    if _needs_forget_to_rebuild(assessment, lost):
-        text += " Without `forget`, no node rebuilds the missing replicas."
+    if assessment.architecture == "masterless":
+        quorum = max(assessment.write_quorum, assessment.read_quorum)
+        owners = set(assessment.ring.members if assessment.ring else ())
+        remaining = owners.difference(lost)
+        remaining.update(node.name for node in assessment.live_nodes if is_waiting_to_join(node))
+        if 0 < len(remaining) < quorum:
+            text += f" Requests that need a quorum of {quorum} then fail until you add a node."
+        if not all(will_be_removed(assessment.view, name) for name in owners.intersection(lost)):
+            text += " Without `forget`, no node rebuilds the missing replicas."
     if address == PLACEHOLDER and assessment.view.access != "indirect":
         text += (
             f" Replace {PLACEHOLDER} with the HTTP address of a node that will stay. At least half of the "
             "members didn't respond or are cut off, so first make sure that they aren't serving clients behind a network split."
         )
     return step._replace(text=text, shorter=shorter)
-
-
-def _needs_forget_to_rebuild(assessment: Assessment, lost: Sequence[NodeId]) -> bool:
-    if assessment.architecture != "masterless" or assessment.ring is None:
-        return False
-    owners = set(lost).intersection(assessment.ring.members)
-    return any(not will_be_removed(assessment.view, name) for name in owners)
 
 
 def _empty_start_warning(assessment: Assessment, lost: Sequence[NodeId]) -> str:
