@@ -35,8 +35,6 @@ def check_room_code(assessment: Assessment) -> list[Finding]:
     problem, such as differing versions.
     """
     reports = {node.name: node.room_code for node in assessment.live_nodes if node.room_code}
-    if not reports:
-        return []
     return drop_none(
         _diverged_rooms_alarm(assessment, reports),
         _blocked_rooms_alarm(reports),

@@ -49,6 +49,10 @@ class _Electorate(NamedTuple):
         return len(self.founders) - len(self.absent) - len(self.voteless)
 
     @property
+    def tally(self) -> str:
+        return f"{self.voter_count} of {len(self.founders)} founders can vote"
+
+    @property
     def risk_alarm_code(self) -> AlarmCode:
         """The alarm code for a cluster that still serves requests although one of its founding
         members can't vote.
@@ -102,8 +106,7 @@ def check_departed_voters(assessment: Assessment) -> Iterator[Finding]:
         return
     names = electorate.departed
     short = f"{_founders_with_verb(names, 'has', 'have')} left"
-    voters = f"{electorate.voter_count} of {len(electorate.founders)} founders"
-    yield Finding("founder-left", f"{short}, so only {voters} can vote", nodes=names, short=short)
+    yield Finding("founder-left", f"{short}, so only {electorate.tally}", nodes=names, short=short)
 
 
 def check_corrupt_records(assessment: Assessment) -> Iterator[Finding]:
@@ -203,8 +206,7 @@ def _unstarted_voters_alarm(names: tuple[NodeId, ...]) -> Finding:
 
 
 def _voters_down_alarm(electorate: _Electorate) -> Finding:
-    names, total = electorate.absent, len(electorate.founders)
-    count = f"{electorate.voter_count} of {total} founders can vote here"
+    names, count = electorate.absent, f"{electorate.tally} here"
     return build_alarm(
         "no-master",
         "voters-down",
@@ -273,7 +275,7 @@ def _missing_voter_alarm(view: ClusterView, electorate: _Electorate) -> Finding 
         electorate.risk_alarm_code,
         "founder-missing",
         names,
-        impact=_voter_count_text(electorate),
+        impact=f"Only {electorate.tally}",
         cause=f"{with_verb(names, 'is', 'are')} listed in --founders but not in the cluster",
         next_step=f"start {joined(names)}, or check --join and the network if already started",
         short_text=f"{_founders_with_verb(names, 'has', 'have')} not joined",
@@ -296,7 +298,7 @@ def _cannot_vote_alarm(view: ClusterView, electorate: _Electorate, now: int) -> 
         electorate.risk_alarm_code,
         "founder-without-vote",
         names,
-        impact=_voter_count_text(electorate),
+        impact=f"Only {electorate.tally}",
         cause=f"{joined(names)} must copy the master's data before voting",
         next_step=f"keep all founders running until {command} exits with 0",
         short_text=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no vote yet",
@@ -309,10 +311,6 @@ def _founders_with_verb(names: tuple[NodeId, ...], singular: str, plural: str) -
     """Return the start of a sentence, such as "Founder n3 has"."""
     noun = singular_or_plural(names, "Founder", "Founders")
     return f"{noun} {with_verb(names, singular, plural, SHORT_NAMES_MAX)}"
-
-
-def _voter_count_text(electorate: _Electorate) -> str:
-    return f"Only {electorate.voter_count} of {len(electorate.founders)} founders can vote"
 
 
 _voter_risk = family(check_voters, "warning")

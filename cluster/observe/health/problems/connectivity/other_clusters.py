@@ -20,6 +20,7 @@ from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import OtherClusterNode, OtherClusterRelation
 
 _MANUAL: Final = own_command("help", "rescue")
+_ACCEPT_LOSS: Final = own_command("forget", "--accept-loss", "--at", PLACEHOLDER)
 
 
 class _Separation(NamedTuple):
@@ -64,8 +65,7 @@ def check_seeds(assessment: Assessment) -> Iterator[Finding]:
     )
     steps = [
         "to keep the clusters separate, restart that node without the address in --join",
-        f"if they stay separate, run {own_command('forget', '--accept-loss', '--at', PLACEHOLDER)} "
-        "on each cluster",
+        f"if they stay separate, run {_ACCEPT_LOSS} on each cluster",
     ]
     if assessment.architecture in ("masterless", "primary"):
         steps.insert(0, f"to merge the clusters and their data, {_join_step(other, reporter)}")
@@ -81,23 +81,17 @@ def _find_separation(assessment: Assessment, relation: OtherClusterRelation) -> 
     """Return the reports of one side. A view can contain both sides, because a survivor lists the
     addresses of the other cluster's nodes as those of its members.
     """
-    reporters: list[NodeView] = []
+    reporters: dict[tuple[NodeId, str], NodeView] = {}
     others: dict[tuple[NodeId, str], OtherClusterNode] = {}
     for node in sorted(assessment.live_nodes, key=lambda node: natural_sort_key(node.name)):
-        reported = [other for other in node.other_clusters if other.relation == relation]
-        if not reported or (node.name, node.gossip) in others:
-            continue
-        if any(_is_same_node(other, each) for other in reported for each in reporters):
-            continue
-        reporters.append(node)
-        others.update(((other.name, other.gossip), other) for other in reported)
+        reported = {(o.name, o.gossip): o for o in node.other_clusters if o.relation == relation}
+        is_other_side = (node.name, node.gossip) in others or reported.keys() & reporters.keys()
+        if reported and not is_other_side:
+            reporters[node.name, node.gossip] = node
+            others.update(reported)
     if not reporters:
         return None
-    return _Separation(reporters, [others[key] for key in sorted(others)])
-
-
-def _is_same_node(other: OtherClusterNode, node: NodeView) -> bool:
-    return (other.name, other.gossip) == (node.name, node.gossip)
+    return _Separation(list(reporters.values()), [others[key] for key in sorted(others)])
 
 
 def _same_members(separation: _Separation, *, can_merge: bool) -> Finding:
@@ -112,7 +106,7 @@ def _same_members(separation: _Separation, *, can_merge: bool) -> Finding:
         steps.append(f"to keep the data of both clusters, follow {_MANUAL}")
     steps.append(
         "to keep only one cluster's data instead, stop the other cluster, and run "
-        f"{own_command('forget', '--accept-loss', '--at', PLACEHOLDER)} on the remaining one"
+        f"{_ACCEPT_LOSS} on the remaining one"
     )
     if can_merge:
         steps.append(

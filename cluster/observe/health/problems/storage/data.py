@@ -207,14 +207,13 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
     impact = f"Earlier writes to {counted(len(partitions), 'partition')} may be missing"
     # A node that owned a partition only briefly counts too, so the other copies can be complete.
     cause = f"they might be only on {joined(names)}"
-    yield Finding(
+    yield diagnosed_finding(
         "too-few-owners",
         impact,
         cause,
-        tuple(names),
+        nodes=tuple(names),
         subcode="owners-removed",
         short=client_effect(assessment).short,
-        summary=f"{impact}: {cause}",
         next_step=f"start or reconnect {joined(names)} with the original data, or run {accept_loss_command(assessment)} to give up those writes",
         short_step=f"start or reconnect {joined(names)} with the original data",
     )
@@ -269,15 +268,16 @@ def _too_few_replicas(assessment: Assessment, ring: RingTable, quorum: int) -> l
     count -= len(assessment.started_empty & assessment.unreachable)
     if not count:
         return []
-    has_one_replica = assessment.architecture in ("single", "primary")
+    has_one_replica = assessment.has_fixed_master
+    share = f"About {format_percent(count / ring.partitions)} of keys"
     if count == ring.partitions and has_one_replica:
         impact = "No key has a reachable replica"
     elif count == ring.partitions:
         impact = "No key has enough replicas for a quorum"
     elif has_one_replica:
-        impact = f"{_share_of_keys(count, ring)} have no reachable replica"
+        impact = f"{share} have no reachable replica"
     else:
-        impact = f"{_share_of_keys(count, ring)} have too few replicas for a quorum"
+        impact = f"{share} have too few replicas for a quorum"
     effect = client_effect(assessment)
     return [
         Finding("too-few-owners", impact + effect.scope, subcode="below-quorum", short=effect.short)
@@ -345,10 +345,6 @@ def _transferring_and_overdue_partitions(assessment: Assessment) -> tuple[set[in
         if began < assessment.now - COPYING_US or node.name in assessment.refusing:
             overdue.update(node.filling_partitions)
     return transferring, overdue
-
-
-def _share_of_keys(partitions: int, ring: RingTable) -> str:
-    return f"About {format_percent(partitions / ring.partitions)} of keys"
 
 
 def _check_named_rings(assessment: Assessment) -> Iterator[Finding]:
