@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import dropwhile
-from typing import Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.view.format import capitalized
@@ -38,10 +38,18 @@ class AdviceStep(NamedTuple):
 
     @classmethod
     def of_parts(
-        cls, parts: Sequence[str], shorter: tuple[str, ...], action: Action, nodes: Sequence[NodeId]
+        cls,
+        parts: Sequence[str],
+        shorter: tuple[str, ...] = (),
+        action: Action = "",
+        nodes: Sequence[NodeId] = (),
+        **fields: Any,
     ) -> AdviceStep:
-        """Return a repair of several actions, which are ranked and hidden together."""
-        return cls(" ".join(parts), shorter, action=action, nodes=nodes, parts=tuple(parts))
+        """Return a repair of several actions, which are ranked and hidden together. Each part keeps
+        its own condition and warning, because it is printed as a separate step.
+        """
+        text = " ".join(parts)
+        return cls(text, shorter, action=action, nodes=nodes, parts=tuple(parts), **fields)
 
     @property
     def actions(self) -> tuple[str, ...]:

@@ -19,6 +19,7 @@ from masterless.cli.text.incidents import (
     incidents_text,
     missing_history_lines,
 )
+from masterless.cli.text.status import with_applicable_advice
 from masterless.cli.text.status_report import build_status
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tui.scene import Scene
@@ -86,6 +87,37 @@ def test_every_output_reports_the_discarded_writes(waited_s, facts_max) -> None:
     for text in map(" ".join, (incidents_text(document), report)):
         assert set(re.findall(r"(\d+) keys", text)) == {"2"}
         assert "recovered" not in text
+
+
+@pytest.mark.parametrize(
+    ("fault", "actions"),
+    [
+        ("split", ["stop the clients", "kv list", "TCP and UDP", "real address", "--secret-file"]),
+        ("pause", ["kill -9", "restart it", "check the host", "kill -CONT"]),
+    ],
+)
+def test_each_action_for_an_absent_master_is_one_step(fault, actions) -> None:
+    observer = failover_after((fault, "n1"), 6)
+    view, now = observer.status(), observer.now
+    steps = with_applicable_advice(build_status(view, now), view, now).advice
+    assert [[each for each in actions if each in step] for step in steps] == [[a] for a in actions]
+    assert "discard" in steps[0]
+    frame = paint_screen("overview", Scene(observer.dashboard(), now), 80, 24)
+    assert "the writes made through" in "\n".join(frame.lines())
+
+
+def test_only_the_restart_with_old_disks_has_the_warning() -> None:
+    faults = [(verb, name) for verb in ("kill", "wipe", "start") for name in ("n1", "n2", "n3")]
+    observer = LateObserver(Schedule([*faults, 10], nodes=5))
+    view, now = observer.status(), observer.now
+    report = with_applicable_advice(build_status(view, now), view, now)
+    (loss,) = (reason for reason in report.reasons if reason.subcode == "replicas-lost")
+    for steps, warning in ((loss.steps, "discards"), (report.advice, "will be lost")):
+        assert [warning in step for step in steps] == ["restart" in step for step in steps]
+        (stop,) = (step for step in steps if "stop all nodes" in step)
+        assert stop.lower().startswith("if ")
+        assert "restart" not in stop
+        assert stop != steps[0]
 
 
 def test_only_the_advice_for_a_demo_mentions_its_keys() -> None:

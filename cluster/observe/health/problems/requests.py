@@ -185,8 +185,11 @@ def disk_advice(case: Case) -> Iterator[AdviceStep]:
             text = f"{name}: {describe_disk_failure(case.assessment.view.nodes[name])}."
             yield AdviceStep(text, action="repair-disk", nodes=[name])
         elif diagnosis == "disk-hung":
-            text = f"Check the disk of {name} (`dmesg`, `iostat -x`), and restart its host if the disk stays hung."
-            yield AdviceStep(text, action="repair-disk", nodes=[name])
+            parts = [
+                f"Check the disk of {name} (`dmesg`, `iostat -x`).",
+                f"If the disk of {name} stays hung, restart its host.",
+            ]
+            yield AdviceStep.of_parts(parts, action="repair-disk", nodes=[name])
 
 
 _failed_disk = family(

@@ -138,7 +138,9 @@ def _diverged_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -> F
     subject = f"{'Room' if count == 1 else 'Rooms'} {_format_example_names(rooms, count)}"
     steps = [
         f"run {list_states} to see the cause and the states",
-        f"either correct `merge` and open the room again, or keep only one state with {resolve}",
+        "to merge the states, correct `merge`",
+        "once `merge` is correct, open the room again",
+        f"to keep only one state instead, run {resolve}",
     ]
     return _stopped_rooms_alarm(
         "room-diverged",

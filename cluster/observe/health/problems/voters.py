@@ -26,6 +26,7 @@ from cluster.values.snapshot import VotingState
 STARTUP_US: Final = 5 * SECOND
 """Microseconds that founders have to start and to copy the master's data before an alarm is raised.
 """
+_IF_STARTED: Final = "if already started, check --join and the network"
 
 
 class _Electorate(NamedTuple):
@@ -115,20 +116,21 @@ def check_corrupt_records(assessment: Assessment) -> Iterator[Finding]:
         node = assessment.view.nodes[name]
         if keys := node.blocked_keys:
             cause = f"the master, {name}, can't read its copy"
-            step = (
-                f"stop {name} until a follower has taken over, or, if no follower has the data, "
-                f"run {accept_loss_command(assessment)}"
-            )
-            yield _corrupt_records_alarm(name, keys, cause, step, f"stop {name}")
+            steps = [
+                f"stop {name} until a follower has taken over",
+                f"if no follower has the data, run {accept_loss_command(assessment)} instead",
+            ]
+            yield _corrupt_records_alarm(name, keys, cause, f"stop {name}").with_steps(steps)
         if node.voting is not None and (keys := node.voting.blocked_keys):
             cause = "too few running voters have an intact record"
-            step = f"start or reconnect the other voters, or run {accept_loss_command(assessment)}"
-            yield _corrupt_records_alarm(name, keys, cause, step, "start all voters")
+            steps = [
+                "start or reconnect the other voters",
+                f"to give up the corrupt records instead, run {accept_loss_command(assessment)}",
+            ]
+            yield _corrupt_records_alarm(name, keys, cause, "start all voters").with_steps(steps)
 
 
-def _corrupt_records_alarm(
-    master: NodeId, keys: int, cause: str, step: str, short_step: str
-) -> Finding:
+def _corrupt_records_alarm(master: NodeId, keys: int, cause: str, short_step: str) -> Finding:
     impact = f"{counted(keys, 'key has', 'keys have')} corrupt records"
     return build_alarm(
         "queries-refused",
@@ -136,7 +138,6 @@ def _corrupt_records_alarm(
         [master],
         impact=impact,
         cause=cause,
-        next_step=step,
         short_text=impact,
         short_step=short_step,
     )
@@ -198,11 +199,10 @@ def _unstarted_voters_alarm(names: tuple[NodeId, ...]) -> Finding:
         names,
         impact="No master is elected",
         cause=f"a new cluster needs {joined(names)} for its first election",
-        next_step=f"start {joined(names)}, or check --join and the network if already started",
         short_text=f"The first election is waiting for {joined(names, SHORT_NAMES_MAX)}",
         short_step=f"start {singular_or_plural(names, 'that founder', 'those founders')}",
         must_start=names,
-    )
+    ).with_steps([f"start {joined(names)}", _IF_STARTED])
 
 
 def _voters_down_alarm(electorate: _Electorate) -> Finding:
@@ -221,13 +221,13 @@ def _voters_down_alarm(electorate: _Electorate) -> Finding:
 
 
 def _voter_data_loss_alarm(names: tuple[NodeId, ...], *, is_damaged: bool) -> Finding:
-    next_step = (
-        f"restart {joined(names)} with the original data, "
-        "or with --restored to accept that acknowledged writes might be lost"
-    )
+    steps = [
+        f"restart {joined(names)} with the original data",
+        "if that data is gone, restart with --restored to accept that acknowledged writes might be lost",
+    ]
     short_step = "restart with the old disks, or see --restored"
     if is_damaged:  # A damaged directory would lose its vote again after `--restored`.
-        next_step = 'keep the data directories, and follow "Replace damaged voters" in the manual'
+        steps = ["keep the data directories", 'follow "Replace damaged voters" in the manual']
         short_step = "keep the data directories"
     return build_alarm(
         "no-master",
@@ -235,10 +235,9 @@ def _voter_data_loss_alarm(names: tuple[NodeId, ...], *, is_damaged: bool) -> Fi
         names,
         impact="No master can be elected",
         cause=f"{with_verb(names, 'has', 'have')} empty or damaged data and cannot vote",
-        next_step=next_step,
         short_text=f"There is no master, because {joined(names, SHORT_NAMES_MAX)} lost data",
         short_step=short_step,
-    )
+    ).with_steps(steps)
 
 
 def _voter_list_mismatch_alarm(electorate: _Electorate) -> Finding | None:
@@ -277,12 +276,11 @@ def _missing_voter_alarm(view: ClusterView, electorate: _Electorate) -> Finding 
         names,
         impact=f"Only {electorate.tally}",
         cause=f"{with_verb(names, 'is', 'are')} listed in --founders but not in the cluster",
-        next_step=f"start {joined(names)}, or check --join and the network if already started",
         short_text=f"{_founders_with_verb(names, 'has', 'have')} not joined",
         short_step=f"start {singular_or_plural(names, 'it', 'them')} before you stop another node",
         link_screen="members",
         must_start=names,
-    )
+    ).with_steps([f"start {joined(names)}", _IF_STARTED])
 
 
 def _cannot_vote_alarm(view: ClusterView, electorate: _Electorate, now: int) -> Finding | None:

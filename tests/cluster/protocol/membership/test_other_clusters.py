@@ -226,7 +226,7 @@ def test_advice_to_give_up_the_other_cluster_ends_in_one_cluster(kind) -> None:
     two.write(NEW_KEYS)
     two.resume_leftover()
     (alarm,) = (each for each in two.health(LEFTOVER).alarms if each.code == "other-cluster")
-    for step in ("--accept-loss", "new data directory and --join"):
+    for step in ("--accept-loss", "new data directory, --join"):
         assert step in alarm.next_step
     for name in REPLACED:
         two.world.kill(name)

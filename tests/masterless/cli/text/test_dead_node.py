@@ -101,7 +101,8 @@ def printed_advice(monkeypatch, capsys, view, now: int) -> tuple[list[str], list
     masterless.main(["status", "127.0.0.1:1", "--json"])
     steps = json.loads(capsys.readouterr().out)["advice"]
     masterless.main(["status", "127.0.0.1:1"])
-    text = " ".join(capsys.readouterr().out.split())
+    # An item of the JSON can have several actions, which are consecutive bullets in the text.
+    text = " ".join(capsys.readouterr().out.replace("\n- ", " ").split())
     return [step for step in steps if step in text], steps
 
 

@@ -44,22 +44,23 @@ def certificate_advice(case: Case) -> Iterator[AdviceStep]:
     """Yield the steps for expired certificates, and for those that expire soon."""
     assessment = case.assessment
     if expired := expired_certificates(assessment.view, assessment.membership):
-        yield AdviceStep(f"{capitalized(_renewal_step(expired))}.")
+        yield AdviceStep.of_parts(_renewal_steps(expired))
     if expiring := expiring_certificates(assessment.view, assessment.now):
         date = format_expiry(min(each.expires_s for each in expiring))
         names = joined([each.node for each in expiring])
-        yield AdviceStep(
-            f"Before the certificate expires at {date}, {_renewal_step(expiring)}.",
+        yield AdviceStep.of_parts(
+            _renewal_steps(expiring, deadline=f"before the certificate expires at {date}, "),
             (f"Renew the certificate on {names} before {date}.",),
         )
 
 
-def _renewal_step(certificates: Sequence[ObservedCertificate]) -> str:
+def _renewal_steps(certificates: Sequence[ObservedCertificate], deadline: str = "") -> list[str]:
     names = joined([each.node for each in certificates])
-    step = f"{REPLACE_FILES.format(nodes=names)}; no restart is needed"
+    steps = [f"{deadline}{REPLACE_FILES.format(nodes=names)}; no restart is needed"]
     if any(each.is_ca_expiring_first for each in certificates):
-        return f"renew the CA certificate, update SSL_CERT_FILE if it has that CA, and {step}"
-    return step
+        renew = f"{deadline}renew the CA certificate"
+        steps = [renew, "if SSL_CERT_FILE has the old CA certificate, update that file", *steps]
+    return [f"{capitalized(step)}." for step in steps]
 
 
 RULES: Final = (

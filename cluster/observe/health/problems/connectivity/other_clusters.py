@@ -99,19 +99,20 @@ def _same_members(separation: _Separation, *, can_merge: bool) -> Finding:
     subject = with_verb(names, "is", "are")
     impact = f"{subject} in a different cluster from {joined(separation.reporter_names)}"
     cause = "both clusters use the same node names and addresses, and each lacks the other's writes"
-    steps = [f"keep all data directories, and check {other.name} at {other.http_address}"]
+    steps = ["keep all data directories", f"check {other.name} at {other.http_address}"]
     if can_merge:
         steps.append(f"to merge the data, {_join_step(other, separation.reporters[0])}")
     else:
         steps.append(f"to keep the data of both clusters, follow {_MANUAL}")
-    steps.append(
-        "to keep only one cluster's data instead, stop the other cluster, and run "
-        f"{_ACCEPT_LOSS} on the remaining one"
-    )
+    steps += [
+        "to keep only one cluster's data instead, stop the other cluster",
+        f"if you give up the stopped cluster's data, run {_ACCEPT_LOSS} on the remaining one",
+    ]
     if can_merge:
-        steps.append(
-            "to reuse a stopped node, give it a new data directory and --join a running node"
-        )
+        steps += [
+            "to reuse a node of the stopped cluster, give it a new data directory",
+            "once it has a new data directory, --join it to a running node",
+        ]
     return diagnosed_finding(
         "other-cluster",
         impact,
@@ -133,9 +134,8 @@ def _founded_twice(separation: _Separation) -> Finding:
         cause,
         nodes=names,
         subcode="founded-twice",
-        next_step=f"keep all data directories, and choose a history as {_MANUAL} describes",
         short_step="keep all data directories",
-    )
+    ).with_steps(["keep all data directories", f"choose a history as {_MANUAL} describes"])
 
 
 RULES: Final = (

@@ -246,14 +246,15 @@ def lone_node_advice(case: Case) -> Iterator[AdviceStep]:
         return
     if view.forgotten:
         step = "The other members were forgotten, so start a new node with --join."
-        yield AdviceStep(f"{step} {IF_MISTAKEN}", (step,))
+        yield AdviceStep.of_parts([step, IF_MISTAKEN], (step,))
         return
-    check = (
-        f"If {next(iter(view.nodes))} should have joined other nodes, check --join and --cluster"
-    )
-    ports = "that their gossip ports are open for both TCP and UDP"
-    addition = "Otherwise, start another node with --join."
-    yield AdviceStep(f"{check}, and {ports}. {addition}", (f"{check}.",))
+    (name,) = view.nodes
+    parts = [
+        f"If {name} should have joined other nodes, check --join and --cluster.",
+        "If those options are correct, check that the gossip ports are open for both TCP and UDP.",
+        f"If {name} has no other nodes to join, start another node with --join.",
+    ]
+    yield AdviceStep.of_parts(parts, (parts[0],))
 
 
 def _separated_nodes(case: Case) -> list[NodeId]:
@@ -270,20 +271,23 @@ def _forget_conflict_advice(conflict: ForgetConflict, *, has_master: bool) -> It
     cause = f"{forgetters} {verb} forgotten {rejected}"
     if conflict.overruling and not has_master:
         yield AdviceStep(f"{cause}, so the split can't heal.")
-        repair = (
-            f"Copy the keys that only {forgetters} {verb} to {conflict.overruling[0]}. Then restart "
-            f"{forgetters} with an empty data directory, and keep the old one. The steps are under "
-            '"Recover a forgotten majority" in the manual.'
-        )
+        parts = [
+            f"Copy the keys that only {forgetters} {verb} to {conflict.overruling[0]}.",
+            f"Once those keys are copied, restart {forgetters} with an empty data directory, and "
+            'keep the old one. The steps are under "Recover a forgotten majority" in the manual.',
+        ]
     else:
         yield AdviceStep(f"{cause}, which can't rejoin with the old data, and might exit.")
-        repair = (
-            f"Move the clients of {rejected} to {conflict.forgetters[0]}, and repeat their recent "
-            "writes there. Also copy the older keys that are missing there, unless a client deleted "
-            f"them. Then restart {rejected} with a new, empty data directory, and keep the old one. "
-            f"{IF_MISTAKEN}"
-        )
-    yield AdviceStep(repair, is_destructive=True)
+        target = conflict.forgetters[0]
+        parts = [
+            f"Move the clients of {rejected} to {target}.",
+            f"Repeat the recent writes of those clients on {target}.",
+            f"Copy the older keys that are missing on {target}, unless a client deleted them.",
+            f"Once {target} has those writes and keys, restart {rejected} with a new, empty data "
+            "directory, and keep the old one.",
+            IF_MISTAKEN,
+        ]
+    yield AdviceStep.of_parts(parts, is_destructive=True)
 
 
 def _split_advice(
@@ -303,13 +307,15 @@ def _split_advice(
     addresses = ", ".join(view.nodes[name].gossip for name in steady)
     test = f"TCP and UDP to {addresses} from another node"
     firewall = f"a firewall on {gossip_ports_text(view, steady)}"
-    return AdviceStep(
-        f"{symptom}. The likely causes are {firewall} or a broken route (test {test}), a wrong "
-        "gossip address (compare it with the node's real address), or a different secret (compare "
-        "the files of --secret-file).",
+    return AdviceStep.of_parts(
+        [
+            f"{symptom}. A likely cause is {firewall} or a broken route, so test {test}.",
+            "To rule out a wrong gossip address, compare it with the node's real address.",
+            "To rule out a different secret, compare the files of --secret-file.",
+        ],
         (
             f"Test {test}. Check the firewall, routes, gossip addresses and --secret-file.",
-            f"Test {test}, and check the firewall.",
+            f"Test {test}. Check the firewall.",
             "Check the firewall, routes, gossip addresses and secret.",
         ),
     )

@@ -146,9 +146,6 @@ def unhealthy_nodes_by_state(view: ClusterView, now: int) -> dict[str, list[Node
     return by_state
 
 
-_HOW_TO_RESTART: Final = "with the same data directory, and read its log if it doesn't return"
-
-
 def keeper_advice(case: Case) -> list[AdviceStep]:
     """Return the step that brings back the nodes that might have the only copies of keys."""
     assessment = case.assessment
@@ -172,16 +169,13 @@ def absence_advice(case: Case) -> Iterator[AdviceStep]:
     view, keepers = assessment.view, assessment.keepers  # `keeper_advice` has their first step.
     states, reporting = node_states(view, assessment.now), assessment.membership.observers
     if hung := [name for name, state in states.items() if state.hung]:
-        resume = f"resume a paused process with {resume_command(view, hung)}"
-        yield AdviceStep(
-            f"{with_verb(hung, 'is', 'are', len(hung))} {silence_causes()}: check the host, and {resume}.",
-            (
-                f"Check {_with_addresses(view, hung)}, and {resume}.",
-                f"Check {joined(hung)}, and {resume}.",
-            ),
-            action="resume",
-            nodes=hung,
+        check = f"{with_verb(hung, 'is', 'are', len(hung))} {silence_causes()}: check the host."
+        resume = f"Resume a paused process with {resume_command(view, hung)}."
+        shorter = (
+            f"Check {_with_addresses(view, hung)}. {resume}",
+            f"Check {joined(hung)}. {resume}",
         )
+        yield AdviceStep.of_parts([check, resume], shorter, "resume", hung)
     if killed := [name for name in killed_in_demo(assessment) if name not in keepers]:
         yield _restart_step(view, killed, view.launcher)
     explained = case.misconfigured.union(killed)
@@ -192,13 +186,14 @@ def absence_advice(case: Case) -> Iterator[AdviceStep]:
     silent = [n for n in suspects if states[n].diagnosis == "silent" and not view.launcher]
     exited = [name for name in suspects if _restart_command(assessment, name)]
     if others := [name for name in suspects if name not in (*silent, *exited)]:
-        yield AdviceStep(
-            f"Check {joined(others, len(others))} with ps: resume a paused process with "
-            f"{resume_command(view, others)}, restart one that has exited, or else test the network.",
-            (f"Check {joined(others)} with ps, and then test the network.",),
-            action="check-host",
-            nodes=others,
-        )
+        parts = [
+            f"Check {joined(others, len(others))} with ps.",
+            f"If a process is paused, resume it with {resume_command(view, others)}.",
+            "If a process has exited, restart it.",
+            "If a process is running, test the network.",
+        ]
+        shorter = (f"Check {joined(others)} with ps. {parts[-1]}",)
+        yield AdviceStep.of_parts(parts, shorter, "check-host", others)
     down = [name for name, state in unexplained.items() if state.word in ("dead", "removed")]
     lost = [name for name in down if not states[name].is_separated and name not in hung]
     can_restart = not case.emptied.issuperset(lost)
@@ -265,16 +260,12 @@ def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[
     fading = assessment.membership.observers if is_inspected(view) and not view.launcher else ()
     if silent := [n for n in lost if assessment.diagnoses[n] == "silent" or n in fading]:
         check = "Check the host and the network of"
-        restart = f"Restart a stopped node {_HOW_TO_RESTART}."
         full, brief = f"{check} {_with_addresses(view, silent)}.", f"{check} {joined(silent)}."
         subject = singular_or_plural(silent, silent[0], "a node")
-        parts = [
-            full,
-            f"If {subject} has stopped, restart it with the same data directory.",
-            f"If {subject} doesn't return, read its log.",
-        ]
-        shorter = (f"{full} {restart}", f"{brief} {restart}", brief)
-        yield AdviceStep.of_parts(parts, shorter, "check-host", silent)
+        restart = f"If {subject} has stopped, restart it with the same data directory."
+        then = "Restart a stopped node with the same data directory. If it doesn't return, read its log."
+        shorter = (f"{full} {then}", f"{brief} {then}", brief)
+        yield AdviceStep.of_parts([full, restart, _log_step(silent)], shorter, "check-host", silent)
     others = [name for name in lost if name not in silent]
     if exited := [name for name in others if _restart_command(assessment, name)]:
         command, names = _restart_command(assessment, exited[0]), _exited_nodes_of_up(assessment)
@@ -315,10 +306,14 @@ def _exited_nodes_of_up(assessment: Assessment) -> Sequence[NodeId]:
     return sorted_nodes(exited)
 
 
+def _log_step(names: Sequence[NodeId]) -> str:
+    return f"If {singular_or_plural(names, names[0], 'a node')} doesn't return, read its log."
+
+
 def _restart_step(view: ClusterView, lost: Sequence[NodeId], launcher: Launcher) -> AdviceStep:
-    names, pronoun = joined(lost, len(lost)), "it" if len(lost) == 1 else "each node"
+    names = joined(lost, len(lost))
     shorter: tuple[str, ...] = ()
-    checks: list[str] = []
+    later: list[str] = []
     match launcher:
         case "demo":
             step = "press s in the demo's own terminal"
@@ -327,33 +322,25 @@ def _restart_step(view: ClusterView, lost: Sequence[NodeId], launcher: Launcher)
         case "simulation":
             step = "call `Simulation.start`"
         case "plain-demo":
-            step = (
-                "wait for a scripted restart, or else restart the demo, which deletes all its data"
-            )
+            step = "wait for a scripted restart"
+            later = ["If no restart is scripted, restart the demo, which deletes all its data."]
         case "up":
             step = (
                 "restart `up`, but only if it has --data. Otherwise, stopping `up` deletes all data"
             )
             shorter = ("Restart `up` only if it has --data; otherwise, all data is deleted.",)
         case "":
-            names, firewall = (
-                _with_addresses(view, lost),
-                "If it is running, check that log and the firewall",
-            )
-            step = f"restart {pronoun} with the same data directory"
+            names, log = _with_addresses(view, lost), _log_step(lost)
+            step = f"restart {singular_or_plural(lost, 'it', 'each node')} with the same data directory"
             subject = singular_or_plural(lost, lost[0], "a node")
-            checks = [
-                f"If {subject} doesn't return, read its log.",
-                f"If {subject} is already running, check its log and the firewall.",
-            ]
-            each = "" if len(lost) == 1 else "each of "
+            later = [log, f"If {subject} is already running, check its log and the firewall."]
+            restart = singular_or_plural(lost, "Restart", "Restart each of")
             shorter = (
-                f"Restart {each}{names} {_HOW_TO_RESTART}. {firewall}.",
-                f"Restart {each}{joined(lost)} {_HOW_TO_RESTART}.",
+                f"{restart} {names} with the same data directory. {' '.join(later)}",
+                f"{restart} {joined(lost)} with the same data directory. {log}",
             )
-    return AdviceStep.of_parts(
-        [f"To bring {names} back, {step}.", *checks], shorter, "restart", lost
-    )
+    parts = [f"To bring {names} back, {step}.", *later]
+    return AdviceStep.of_parts(parts, shorter, "restart", lost)
 
 
 def _empty_start_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep:
@@ -389,11 +376,12 @@ def _replacement_advice_with_master(
     """
     present = sorted_nodes(node.name for node in assessment.live_nodes)
     if present and assessment.architecture in ("failover", "majority"):
-        text = "If a node has lost its disk or its host, "
+        condition = "If a node has lost its disk or its host"
+        parts: list[str] = []
+        text = f"{condition}, start it"
         if len(assessment.nodes_with("stopped", *ABSENT)) > 1:
-            text += "first bring back every node that has its data. Then start the lost node"
-        else:
-            text += "start it"
+            parts.append(f"{condition}, first bring back every node that has its data.")
+            text = "Once every node that has its data is back, start the lost node"
         text += (
             " with an empty data directory and the same name and options, on a host that can reach "
             f"{joined(present)}."
@@ -402,7 +390,7 @@ def _replacement_advice_with_master(
             text += " Writes that no other node has are lost."
         else:
             text += " A founder has no vote until it has copied a master's data."
-        yield AdviceStep(text, applies_now=False)
+        yield AdviceStep.of_parts([*parts, text], applies_now=False)
     if added := _added_nodes(assessment, lost):
         yield _forget_advice(assessment, added)
 

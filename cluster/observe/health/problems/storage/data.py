@@ -139,7 +139,8 @@ def check_emptied_nodes(assessment: Assessment) -> Iterator[Finding]:
         impact, cause = "All earlier writes are lost", "the cluster restarted without its data"
         steps = [
             "find the original data or a backup",
-            "once you have that data, stop all nodes and restart them with it, which discards newer writes",
+            "once you have that data, stop all nodes",
+            "once all nodes are stopped, restart them with that data, which discards newer writes",
         ]
         yield diagnosed_finding("data-lost", impact, cause, subcode="all-disks").with_steps(steps)
         return
@@ -176,20 +177,15 @@ def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
     impact = f"Earlier writes to {counted(len(assessment.lost_partitions), 'partition')} are lost"
     old_disks = f"the old {singular_or_plural(names, 'disk', 'disks')} of {joined(names)}"
     cause = f"only {old_disks} had them"
-    # A running peer would reject an old disk as outdated.
-    recovery = f"stop all nodes and restart them with {old_disks}"
+    steps = [
+        f"look for {old_disks}",
+        "if you find that data, stop all nodes",  # A running peer would reject an old disk as outdated.
+        "once all nodes are stopped, restart them with that data, which discards the writes on the replacement",
+        f"to give up the earlier writes instead, run {accept_loss_command(assessment)}",
+    ]
     yield diagnosed_finding(
-        "data-lost",
-        impact,
-        cause,
-        nodes=names,
-        subcode="replicas-lost",
-        next_step=(
-            f"{recovery}, which discards the writes on the replacement, "
-            f"or run {accept_loss_command(assessment)}"
-        ),
-        short_step=recovery,
-    )
+        "data-lost", impact, cause, nodes=names, subcode="replicas-lost", short_step=steps[0]
+    ).with_steps(steps)
 
 
 def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
@@ -207,6 +203,10 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
     impact = f"Earlier writes to {counted(len(partitions), 'partition')} may be missing"
     # A node that owned a partition only briefly counts too, so the other copies can be complete.
     cause = f"they might be only on {joined(names)}"
+    steps = [
+        f"start or reconnect {joined(names)} with the original data",
+        f"to give up those writes instead, run {accept_loss_command(assessment)}",
+    ]
     yield diagnosed_finding(
         "too-few-owners",
         impact,
@@ -214,9 +214,8 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
         nodes=tuple(names),
         subcode="owners-removed",
         short=client_effect(assessment).short,
-        next_step=f"start or reconnect {joined(names)} with the original data, or run {accept_loss_command(assessment)} to give up those writes",
-        short_step=f"start or reconnect {joined(names)} with the original data",
-    )
+        short_step=steps[0],
+    ).with_steps(steps)
 
 
 def check_keepers(assessment: Assessment) -> Iterator[Finding]:
@@ -369,11 +368,13 @@ def empty_disk_advice(case: Case) -> Iterator[AdviceStep]:
     yield AdviceStep(
         f"Check the mounts and the --data option of {joined(emptied)} for the old data."
     )
-    yield AdviceStep(
-        "If the old disks were only unmounted, stop all nodes, mount the disks, and restart all "
-        "nodes. Data that exists only on the new disks will be lost.",
-        is_destructive=True,
-    )
+    parts = [
+        "If the old disks were only unmounted, stop all nodes.",
+        "Once all nodes are stopped, mount the old disks.",
+        "Once the old disks are mounted, restart all nodes. Data that exists only on the new disks "
+        "will be lost.",
+    ]
+    yield AdviceStep.of_parts(parts, is_destructive=True)
     has_other_remedy = ("replicas-lost", "new-cluster", "holders-stopped")
     if not any(alarm.subcode in has_other_remedy for alarm in case.alarms):
         text = (

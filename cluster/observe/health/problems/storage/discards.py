@@ -39,7 +39,7 @@ def discard_advice(case: Case) -> Iterator[AdviceStep]:
             "Repair a counter, set or map with updates, because a PUT turns it into a plain value.",
             f"Then run {accept_loss_command(assessment)}.",
         ]
-        yield AdviceStep.of_parts(parts, (), "", ())
+        yield AdviceStep.of_parts(parts)
 
 
 def _several_masters_warning(assessment: Assessment) -> AdviceStep:
@@ -54,13 +54,13 @@ def _several_masters_warning(assessment: Assessment) -> AdviceStep:
         # A master that started without the data merges that of its followers.
         text = "Healing the network can discard acknowledged writes. First stop all clients."
         return AdviceStep(text, at_risk=list(assessment.view.nodes))
-    warning = (
+    stop = (
         f"Healing the network discards the writes made through {names} since the split, because "
-        f"{winner} stays master. First stop the clients of {names}, or send them to {winner}, and "
-        f"read the keys that you need from {others[0]}."
+        f"{winner} stays master. First stop the clients of {names}, or send them to {winner}."
     )
-    text = f"{warning} {_key_list(assessment, others[0])} lists them."
-    return AdviceStep(text, (text, warning), at_risk=losers)
+    read = f"Before you heal, read the keys that you need from {others[0]}."
+    parts = [stop, f"{read} {_key_list(assessment, others[0])} lists them."]
+    return AdviceStep.of_parts(parts, (" ".join(parts), f"{stop} {read}"), at_risk=losers)
 
 
 def _absent_master_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
@@ -71,25 +71,29 @@ def _absent_master_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
         return
     master = min(assessment.masters or present)
     if rivals := [name for name in absent if name < master]:
-        yield AdviceStep(
+        stop = (
             f"If {' or '.join(rivals)} is only paused or cut off, it can return as a second master "
             f"and discard the writes made through {joined(present)}. To keep those writes instead "
-            f"of its own, stop that node with kill -9, and restart it when it can reach {master}.",
-            at_risk=present,
+            "of its own, stop that node with kill -9."
         )
+        parts = [stop, f"If you stop that node, restart it when it can reach {master}."]
+        shorter = (f"{stop} Restart it when it can reach {master}.",)
+        yield AdviceStep.of_parts(parts, shorter, at_risk=present)
     if others := [name for name in absent if name > master]:
-        text = (
+        key_list = _key_list(assessment, others[0])
+        parts = [
             f"If {' or '.join(others)} is only cut off, it can be a second master. Healing the "
             f"network then discards the writes made through {joined(absent)}, so first stop the "
-            "clients there, and read the keys that you need. On that side, "
-            f"{_key_list(assessment, others[0])} lists the keys of {others[0]}."
-        )
+            "clients there.",
+            "Before you heal such a split, read the keys that you need. On that side, "
+            f"{key_list} lists the keys of {others[0]}.",
+        ]
         short = (
             f"A second master might serve {joined(absent)}. Healing the network would discard its "
             "writes, so first read them."
         )
-        with_command = f"{short} {_key_list(assessment, others[0])} lists its keys."
-        yield AdviceStep(text, (text, with_command, short), at_risk=absent)
+        shorter = (" ".join(parts), f"{short} {key_list} lists its keys.", short)
+        yield AdviceStep.of_parts(parts, shorter, at_risk=absent)
 
 
 def _key_list(assessment: Assessment, name: NodeId) -> str:
