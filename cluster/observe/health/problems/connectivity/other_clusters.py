@@ -15,7 +15,7 @@ from cluster.observe.state.assessment import Assessment
 from cluster.observe.view.format import joined, with_verb
 from cluster.observe.view.model import NodeView
 from cluster.observe.wording.commands import PLACEHOLDER, own_command
-from cluster.values.members import NodeId, natural_sort_key
+from cluster.values.members import Address, NodeId, natural_sort_key
 from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import OtherClusterNode, OtherClusterRelation
 
@@ -81,8 +81,8 @@ def _find_separation(assessment: Assessment, relation: OtherClusterRelation) -> 
     """Return the reports of one side. A view can contain both sides, because a survivor lists the
     addresses of the other cluster's nodes as those of its members.
     """
-    reporters: dict[tuple[NodeId, str], NodeView] = {}
-    others: dict[tuple[NodeId, str], OtherClusterNode] = {}
+    reporters: dict[tuple[NodeId, Address], NodeView] = {}
+    others: dict[tuple[NodeId, Address], OtherClusterNode] = {}
     for node in sorted(assessment.live_nodes, key=lambda node: natural_sort_key(node.name)):
         reported = {(o.name, o.gossip): o for o in node.other_clusters if o.relation == relation}
         is_other_side = (node.name, node.gossip) in others or reported.keys() & reporters.keys()
