@@ -24,8 +24,8 @@ _MILDEST_RANKS: Final = {advice: RANKS[rule.name] for rule in RULES for advice i
 
 
 def operator_advice(view: ClusterView, now: int) -> list[str]:
-    """Return the full text of each step."""
-    return [step.text for step in advice_steps(view, now)]
+    """Return the full text of each action."""
+    return [action for step in advice_steps(view, now) for action in step.actions]
 
 
 def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:

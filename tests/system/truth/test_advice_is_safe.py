@@ -50,8 +50,8 @@ def screen_text(observer: LateObserver, screen: str) -> str:
 def test_the_warning_names_the_nodes_whose_writes_the_heal_discards(side) -> None:
     observer = failover_after(("split", side), 6)
     write_through(observer, "n1", "n2", "n3")
-    warning, repair = build_status(observer.status(), observer.now).advice
-    assert build_status(observer.dashboard(), observer.now).advice == [warning, repair]
+    warning, *later = build_status(observer.status(), observer.now).advice
+    assert build_status(observer.dashboard(), observer.now).advice == [warning, *later]
     observer.play([("heal",), 5])
     named = re.findall(r"n\d", warning.partition("since the split")[0])
     assert named == lost_keys(observer, "n1", "n2", "n3") != []
@@ -61,7 +61,7 @@ def test_the_warning_names_the_nodes_whose_writes_the_heal_discards(side) -> Non
 def test_the_warning_about_a_paused_master_keeps_the_writes(obeys) -> None:
     observer = failover_after(("pause", "n1"), 5)
     write_through(observer, "n2")
-    warning, resume = build_status(observer.status(), observer.now).advice
+    warning, *_, resume = build_status(observer.status(), observer.now).advice
     assert ("kill -9" in warning, "kill -CONT" in resume) == (True, True)
     observer.play([("kill", "n1"), ("start", "n1"), 5] if obeys else [("resume", "n1"), 5])
     assert lost_keys(observer, "n2") == ([] if obeys else ["n2"])

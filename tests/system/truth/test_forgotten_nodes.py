@@ -102,7 +102,7 @@ def test_last_node_is_told_how_to_recover_the_nodes_that_it_forgot() -> None:
     observer = LateObserver(Schedule([("kill", "n2"), ("kill", "n3"), 12], nodes=3))
     observer.world.ask("n1", ForgetCommand(("n2", "n3")), lambda _response: None)
     observer.play([5])
-    (advice,) = operator_advice(observer.status(), observer.now)
+    _, advice = operator_advice(observer.status(), observer.now)
     assert "Recover a forgotten majority" in advice
 
 

@@ -105,7 +105,7 @@ def paint_diagnosis_sheet(frame: Frame, scene: Scene) -> None:
     width = max(10, frame.width - 4)
     view, problems = scene.view, _problems(scene)
     steps = advice_steps(view, scene.now) if is_inspected(view) else []
-    advice = [step.text for step in steps if not step.repeats_notice]
+    advice = [action for step in steps if not step.repeats_notice for action in step.actions]
     rows = [*_problem_rows(scene, problems, width), *_advice_rows(advice, width)]
     for finding in assess_health(view, scene.now).findings:
         if finding.alarm or finding in view.adapter_findings:

@@ -101,8 +101,7 @@ def printed_advice(monkeypatch, capsys, view, now: int) -> tuple[list[str], list
     masterless.main(["status", "127.0.0.1:1", "--json"])
     steps = json.loads(capsys.readouterr().out)["advice"]
     masterless.main(["status", "127.0.0.1:1"])
-    # An item of the JSON can have several actions, which are consecutive bullets in the text.
-    text = " ".join(capsys.readouterr().out.replace("\n- ", " ").split())
+    text = " ".join(capsys.readouterr().out.split())
     return [step for step in steps if step in text], steps
 
 
@@ -159,13 +158,13 @@ def test_advice_for_a_running_node_that_refuses_connections_points_to_its_log() 
 def test_dead_node_has_one_printed_step_for_each_action(monkeypatch, capsys) -> None:
     cluster = cluster_after("kill")
     view = cluster.view_from(ALL)
-    _, (restart, lost, forget) = printed_advice(monkeypatch, capsys, view, cluster.now)
+    _, steps = printed_advice(monkeypatch, capsys, view, cluster.now)
+    restart, *_, lost, forget = steps
     assert ("restart" in restart, "lost its disk" in lost, "forget" in forget) == (True,) * 3
     masterless.main(["status", "127.0.0.1:1"])
     bullets = [" ".join(text.split()) for text in capsys.readouterr().out.split("\n- ")[1:]]
     assert len(bullets) == 5
-    assert " ".join(bullets[:3]) == restart
-    assert bullets[3] == lost
+    assert bullets[:4] == steps[:-1]
     assert bullets[4].startswith(forget)
 
 

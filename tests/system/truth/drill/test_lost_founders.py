@@ -35,7 +35,7 @@ def lost_disk_steps(cluster: DrillCluster) -> list[str]:
 def test_replacing_a_disk_as_advised_keeps_the_data(architecture, with_data) -> None:
     cluster = cluster_without(architecture, "n1", *with_data)
     (step,) = lost_disk_steps(cluster)
-    assert ("first bring back" in step) == bool(with_data)
+    assert step.startswith("Once every node that has its data is back") == bool(with_data)
     assert ("are lost" in step) == (architecture == "failover")
     for name in with_data:
         cluster.do("start", name)
