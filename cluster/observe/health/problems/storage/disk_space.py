@@ -32,8 +32,7 @@ def check_disk_space(assessment: Assessment) -> Iterator[Finding]:
         impact,
         cause,
         nodes=tuple(free_bytes),
-        next_step=f"enlarge the disk of {names}, or delete keys",
-    )
+    ).with_steps([f"enlarge the disk of {names}", "alternatively, delete unneeded keys"])
 
 
 RULES: Final = (
