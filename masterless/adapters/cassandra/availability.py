@@ -169,7 +169,8 @@ def _check_replication_factors(
         worst = next((shortage for shortage in shortages if shortage.group is group), None)
         scope = f" in {worst.dc}" if worst and worst.dc else ""
         steps = [
-            "add nodes, or correct the replication with ALTER KEYSPACE",
+            "add nodes",
+            "alternatively, correct the replication with ALTER KEYSPACE",
             "if you change the replication, run nodetool repair --full afterwards",
         ]
         yield Finding(

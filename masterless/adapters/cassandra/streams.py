@@ -74,18 +74,17 @@ def _check_joins(state: ClusterState) -> Iterator[Finding]:
         is_streaming = any(row.active for row in rows)
         idle_us = min((_stream_idle_us(state, row) for row in rows), default=state.at - started)
         step, short_step = _rejoin_advice(name), f"repeat the join of {name}"
+        steps = [step]
         if name in state.down or name in vanished:
-            cause, step = f"{name} is down", f"resume or reconnect {name}, or {step}"
+            cause = f"{name} is down"
+            steps = [f"resume or reconnect {name}", f"alternatively, {step}"]
         elif not is_streaming and any(row.failed for row in rows):
             cause = "a stream failed"
         elif not is_streaming and sees_all_streams and idle_us > STALLED_US:
-            cause, step = (
-                "no node is streaming to it",
-                f"if the log of {name} shows a failed stream, {step}",
-            )
+            cause = "no node is streaming to it"
+            steps = [f"if the log of {name} shows a failed stream, {step}"]
         else:
             cause = ""
-        steps = [step]
         # A join fails while an owner is down, unless the join replaces that owner.
         owners = state.down.intersection(state.owners)
         if missing := sort_nodes(

@@ -144,8 +144,8 @@ def _step_to_restore_nodes(
     # The losing revision of a shard map can name a node that the winning revision doesn't.
     is_certain = state.maps.complete and not state.shard_map_conflicts
     if is_certain and {*down} <= {*state.idle_members}:
-        text = f"start {joined(down)}, or delete a name that is no longer in use from _nodes"
-        return RepairStep([text], f"start {joined(down, 1)}, or delete it from _nodes", _SHORTAGES)
+        actions = (f"start {joined(down)}", "if a name is no longer in use, delete it from _nodes")
+        return RepairStep(actions, f"start {joined(down, 1)}, or delete it from _nodes", _SHORTAGES)
     if is_certain and (renamed := _find_renamed_node(state)):
         old, new = renamed
         restore = f"if {new} is the same node under a new name, restore -name in its vm.args"
@@ -241,7 +241,9 @@ def _step_to_join(state: ClusterState) -> RepairStep | None:
         return RepairStep([text, check], text, ("not-a-member",))
     else:
         return RepairStep(
-            [f"add the node to _nodes, or {text}"], "add the node to _nodes", ("not-a-member",)
+            ["add the node to _nodes", f"alternatively, {text}"],
+            "add the node to _nodes",
+            ("not-a-member",),
         )
     return RepairStep([f"{text}; {reason}"], text, ("not-a-member",))
 

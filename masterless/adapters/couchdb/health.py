@@ -189,13 +189,16 @@ def _check_failed_shard_splits(state: ClusterState) -> Iterator[CandidateFinding
 
 def _check_placement(state: ClusterState) -> Iterator[CandidateFinding]:
     if nodes := tuple(name for name, reply in state.replies.items() if reply.bad_placement):
+        steps = [
+            "correct the setting (ZONE:COPIES)",
+            "alternatively, set the members' zones in _nodes",
+        ]
         finding = Finding(
             "writes-refused", f"Creating a database fails on {joined(nodes)}",
             f"no member matches {state.replies[nodes[0]].bad_placement[:60]!r} in cluster/placement", nodes,
-            next_step="correct the setting (ZONE:COPIES), or set the members' zones in _nodes",
             short=f"Creating a database fails on {joined(nodes, 1)}",
             short_step="correct cluster/placement", subcode="placement-invalid",
-        )  # fmt: skip
+        ).with_steps(steps)  # fmt: skip
         yield CandidateFinding(finding)
 
 

@@ -15,11 +15,11 @@ def check_standalone_nodes(addresses: list[NodeId]) -> tuple[Finding, ...]:
     if not addresses:
         return ()
     verb, pronoun = ("is", "it") if len(addresses) == 1 else ("are", "them")
+    steps = [f"add {pronoun} to the cluster", f"alternatively, remove {pronoun} from the address"]
     finding = Finding(
         "member-away", f"{joined(addresses)} {verb} not in a cluster",
         f"the other nodes do not know {pronoun}", subcode="not-in-cluster",
-        next_step=f"add {pronoun} to the cluster, or remove {pronoun} from the address",
-    )  # fmt: skip
+    ).with_steps(steps)  # fmt: skip
     return (finding,)
 
 

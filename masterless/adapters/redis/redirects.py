@@ -28,7 +28,8 @@ from masterless.adapters.redis.slots import LASTS_US
 
 SHARED_ENDPOINT: Final = "shared-endpoint"
 UNRESOLVED_STEPS: Final = (
-    "correct cluster-announce-hostname, or set cluster-preferred-endpoint-type to ip on all nodes",
+    "correct cluster-announce-hostname",
+    "alternatively, set cluster-preferred-endpoint-type to ip on all nodes",
 )
 _SHARED_STEPS: Final = (
     "give each node its own cluster-announce-hostname, cluster-announce-ip or cluster-announce-port",

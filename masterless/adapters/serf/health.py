@@ -111,10 +111,10 @@ def _unidentified_agent_finding(agent: FailedAgent, candidates: frozenset[NodeId
     if candidates:
         cause = f"it might be {' or '.join(sorted(candidates))}"
         return Finding("member-away", impact, cause, subcode="agent-ambiguous")
-    step = "start it, or correct the address"
+    steps = ["start it", "alternatively, correct the address"]
     return Finding(
-        "member-away", impact, next_step=step, short_step="start it", subcode="agent-unknown"
-    )
+        "member-away", impact, short_step="start it", subcode="agent-unknown"
+    ).with_steps(steps)
 
 
 def find_duplicate_names(agents: Iterable[SerfAgent]) -> Iterator[Finding]:

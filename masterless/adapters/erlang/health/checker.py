@@ -240,10 +240,9 @@ def _check_absent_seed_nodes(unreachable: UnreachableNodes) -> Iterator[Finding]
             "member-away",
             impact,
             nodes=tuple(down),
-            next_step=f"{start}, or correct the address",
             short_step=start,
             subcode="node-down",
-        )
+        ).with_steps([start, "alternatively, correct the address"])
     for name, cause in sorted(unreachable.absent.items()):
         if cause:
             yield Finding(

@@ -80,18 +80,18 @@ def find_hanging_operations(states: NodeStates, stuck: frozenset[NodeId]) -> Ite
     }
     if memory_only:
         cause = f"{paused}; resume {pronoun} with SIGCONT"
-        step = f"terminating {pronoun} would lose {_format_tables(memory_only)}"
+        steps = [f"terminating {pronoun} would lose {_format_tables(memory_only)}"]
     else:
-        cause, step = paused, f"resume {pronoun} with SIGCONT, or terminate {pronoun}"
+        cause = paused
+        steps = [f"resume {pronoun} with SIGCONT", f"alternatively, terminate {pronoun}"]
     yield Finding(
         "queries-refused" if reads else "writes-refused",
         impact,
         cause,
         tuple(sorted(hung)),
-        next_step=step,
         short_cause=paused if memory_only else "",
         subcode="waits-for-only-copy" if memory_only else "waits-for-stuck-node",
-    )
+    ).with_steps(steps)
 
 
 def find_blocking_locks(states: NodeStates, hung: frozenset[NodeId]) -> Iterator[CandidateFinding]:
@@ -111,10 +111,10 @@ def find_blocking_locks(states: NodeStates, hung: frozenset[NodeId]) -> Iterator
         impact = f"Transactions on {_format_tables({lock.table for lock in locks})} hang"
         wait = "is waiting" if waiting == 1 else "are waiting"
         cause = f"{waiting:,} {wait} for a lock held by {holder} on {node}"
-        step = "inspect that process, or kill it to abort its transaction"
+        steps = ["inspect that process", "alternatively, kill it to abort its transaction"]
         finding = Finding(
-            "queries-refused", impact, cause, (node,), next_step=step, subcode="lock-held"
-        )
+            "queries-refused", impact, cause, (node,), subcode="lock-held"
+        ).with_steps(steps)
         yield CandidateFinding(finding, LOCKED_US, object_id=number)
 
 

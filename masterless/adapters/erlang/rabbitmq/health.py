@@ -103,7 +103,7 @@ def _find_alarms(cluster: BrokerCluster) -> Iterator[Finding]:
         elif resource == FILE_ALARM:
             impact = f"RabbitMQ accepts no new connections on {joined(nodes)}"
             cause = "a file descriptor alarm is in effect"
-            steps = ["close idle connections, or raise the limit of open files"]
+            steps = ["close idle connections", "alternatively, raise the limit of open files"]
             subcode = "rabbitmq-file-alarm"
         else:
             impact, subcode = "RabbitMQ might block publishers", "rabbitmq-other-alarm"
@@ -444,7 +444,7 @@ def _find_missing_members(cluster: BrokerCluster) -> Iterator[Finding]:
             "start the broker again",
         ]
         if all(cluster.brokers[name].store == "khepri" for name in cluster.serving):
-            steps = ["resume the process if it is paused, and otherwise restart it"]
+            steps = ["resume the process if it is paused", "if it isn't paused, restart it"]
         yield Finding(
             "member-away",
             f"RabbitMQ is {silence_causes()} on {joined(dropped)}",
@@ -475,10 +475,13 @@ def _find_missing_members(cluster: BrokerCluster) -> Iterator[Finding]:
 def _find_brokers_outside_cluster(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report brokers that the user or another broker lists, but that belong to another cluster."""
     for group in cluster.groups[1:]:
-        cause, step = "", "check the peer discovery settings, or correct the address"
+        cause = ""
+        steps = ["check the peer discovery settings", "alternatively, correct the address"]
         if cluster.members.intersection(group):
             cause = "the cluster lists a member that doesn't list the cluster, as after a reset or a lost disk"
-            step = "check its data directory first, because forget_cluster_node deletes its queues"
+            steps = [
+                "check its data directory first, because forget_cluster_node deletes its queues"
+            ]
         elif not any(cluster.nodes[name].named for name in group):
             continue
         yield Finding(
@@ -486,9 +489,8 @@ def _find_brokers_outside_cluster(cluster: BrokerCluster) -> Iterator[Finding]:
             f"{with_verb(group, 'is', 'are')} not in the RabbitMQ cluster of {joined(cluster.groups[0])}",
             cause,
             tuple(group),
-            next_step=step,
             subcode="rabbitmq-other-cluster",
-        )
+        ).with_steps(steps)
 
 
 def check_metadata_locks(states: NodeStates) -> Iterator[Finding]:

@@ -45,22 +45,29 @@ _LIMITS: Final[dict[Resource, _ResourceLimit]] = {
     "atoms": _ResourceLimit(
         "atoms",
         "the node crashes at the limit",
-        ("stop the code that creates atoms, or raise +t", "restart the node"),
+        (
+            "stop the code that creates atoms",
+            "alternatively, raise +t",
+            "in either case, restart the node",
+        ),
     ),
     "processes": _ResourceLimit(
         "processes",
         "no process can start at the limit",
-        ("stop leaked processes, or restart it with a higher +P",),
+        ("stop leaked processes", "alternatively, restart the node with a higher +P"),
     ),
     "ports": _ResourceLimit(
         "ports",
         "no socket can be opened at the limit",
-        ("close leaked sockets, or restart it with a higher +Q",),
+        ("close leaked sockets", "alternatively, restart the node with a higher +Q"),
     ),
     "files": _ResourceLimit(
         "file descriptors",
         "no socket or file can be opened at the limit",
-        ("close leaked sockets, or restart it with a higher limit of open files",),
+        (
+            "close leaked sockets",
+            "alternatively, restart the node with a higher limit of open files",
+        ),
     ),
 }
 

@@ -17,7 +17,7 @@ NEARLY_FULL: Final = 0.95
 FILLING: Final = 0.8
 """Fraction of the quota at which a database gets a notice."""
 _COMPACT: Final = ("compact (which discards history)", "defragment")
-_DEFRAGMENT_IF_COMPACTED: Final = "if you have compacted, defragment"
+_COMPACT_INSTEAD: Final = (f"alternatively, {_COMPACT[0]}", "if you have compacted, defragment")
 SubcodeCauseAndAdvice = tuple[str, str, list[str]]
 SubcodeAndAdvice = tuple[str, list[str]]
 
@@ -104,9 +104,10 @@ def _advise_freeing_space(member: EtcdMember) -> SubcodeAndAdvice:
     """
     if member.status.db_size_in_use < NEARLY_FULL * member.quota_bytes:
         return "defragment", list(_COMPACT)
+    step = "raise --quota-backend-bytes"
     if member.is_fully_compacted:
-        return "raise-quota", ["raise --quota-backend-bytes, or delete keys"]
-    return "compact", [f"{_COMPACT[0]}, or raise --quota-backend-bytes", _DEFRAGMENT_IF_COMPACTED]
+        return "raise-quota", [step, "alternatively, delete unneeded keys"]
+    return "compact", [step, *_COMPACT_INSTEAD]
 
 
 def _advise_before_the_quota(member: EtcdMember) -> SubcodeAndAdvice:
@@ -118,7 +119,7 @@ def _advise_before_the_quota(member: EtcdMember) -> SubcodeAndAdvice:
     step = "raise --quota-backend-bytes on one member at a time"
     if member.is_fully_compacted:
         return "raise-quota", [step]
-    return "compact", [f"{step}, or {_COMPACT[0]}", _DEFRAGMENT_IF_COMPACTED]
+    return "compact", [step, *_COMPACT_INSTEAD]
 
 
 def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:

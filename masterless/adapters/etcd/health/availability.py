@@ -248,8 +248,8 @@ def check_disks(poll: PollResult) -> Iterator[CandidateFinding]:
     rounded_us = int(float(f"{max(slow.values()):.1g}"))
     finding = Finding(
         "answers-slow", impact, f"{short} (about {duration(rounded_us)} per sync)", names,
-        next_step="reduce other disk load, or use faster disks", short_cause=short, subcode="slow-disk",
-    )  # fmt: skip
+        short_cause=short, subcode="slow-disk",
+    ).with_steps(["reduce other disk load", "alternatively, use faster disks"])  # fmt: skip
     yield CandidateFinding(finding)
 
 

@@ -231,7 +231,8 @@ class PollResult(NamedTuple):
         """Return the advice for a member that was added but never started. It assumes a quorum."""
         return [
             f"start {self.names[member_id]} with the peer URL {','.join(self.listed[member_id].peers)} and "
-            f"--initial-cluster-state existing, or run `{self.etcdctl} member remove {member_id:x}`",
+            "--initial-cluster-state existing",
+            f"alternatively, to remove {self.names[member_id]}, run `{self.etcdctl} member remove {member_id:x}`",
             *IF_STARTED_AS_NEW,
         ]
 

@@ -22,6 +22,8 @@ class RepairStep(NamedTuple):
     code: str
     text: str
     short: str = ""
+    medium: str = ""
+    """Replaces `text` in a line that has room for only one step, so that it names the alternative."""
 
 
 CausesAndSteps = tuple[list[str], list[RepairStep]]
@@ -47,7 +49,7 @@ def with_advice(finding: Finding, steps: Sequence[RepairStep]) -> Finding:
             actions.append(step.text)
     return replace(
         finding.with_steps(actions),
-        first_step=steps[0].text if len(steps) > 1 else "",
+        first_step=(steps[0].medium or steps[0].text) if len(steps) > 1 else "",
         short_step=steps[0].short,
     )
 
@@ -253,8 +255,8 @@ def recovery_steps(poll: PollResult, masters: list[NodeEntry]) -> list[RepairSte
             )
         else:
             steps.append(RepairStep("resume", f"{resume} if paused", resume))
-        note = "use kill -CONT on a paused process, and otherwise check the host"
-        steps.append(RepairStep("note", note))
+        steps.append(RepairStep("note", "use kill -CONT on a paused process"))
+        steps.append(RepairStep("check-host", "if the process isn't paused, check the host"))
     return steps + _restart_steps(poll, stopped)
 
 
@@ -291,8 +293,10 @@ def _restart_steps(poll: PollResult, stopped: list[NodeEntry]) -> list[RepairSte
         where = joined(poll.names_of(full)) if len(full) < 6 else "one replica of each master"
         short = f"start {subject} with data or TAKEOVER"
         data = "its data" if len(risky) == 1 else "their data"
-        text = f"start {subject} with {data}, or run CLUSTER FAILOVER TAKEOVER on {where}"
-        steps.append(RepairStep("start-or-takeover", text, short))
+        start = f"start {subject} with {data}"
+        takeover = f"run CLUSTER FAILOVER TAKEOVER on {where}"
+        steps.append(RepairStep("start-or-takeover", start, short, f"{start}, or {takeover}"))
+        steps.append(RepairStep("takeover", f"alternatively, {takeover}"))
         note = (
             f"a takeover preserves {keys} that an empty master would delete, "
             "but loses any writes that weren't replicated"

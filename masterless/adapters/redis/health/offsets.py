@@ -128,8 +128,11 @@ def _as_incomplete(poll: PollResult, line: NodeEntry, replica: Replica) -> Repli
     if is_loading_sync(poll, line) or is_receiving_snapshot(own.info):
         return replace(behind, is_recovering=True)
     if is_sync_stalled(own.info):
-        step = f"keep {master} running, and check its snapshot process and the network"
-        return replace(behind, reason=f"its sync from {master} has stalled", next_step=step)
+        steps = [
+            f"keep {master} running",
+            f"check the snapshot process of {master} and the network",
+        ]
+        return replace(behind, reason=f"its sync from {master} has stalled").with_steps(steps)
     if is_syncing(poll, own):
         reason = f"it is waiting for a sync from {master}"
         return replace(behind, reason=reason, is_recovering=True, is_idle=True)
@@ -177,8 +180,7 @@ def _as_behind(replica: Replica, master: str) -> Replica:
         replica,
         state="behind",
         reason=f"it is more than {WINDOW_TEXT} behind {master}, so a failover can lose writes",
-        next_step=f"keep {master} running, and check the network and the load of {replica.node}",
-    )
+    ).with_steps([f"keep {master} running", f"check the network and the load of {replica.node}"])
 
 
 def _with_state(replica: Replica, link: _Link, master: str) -> Replica:

@@ -91,15 +91,17 @@ def _unknown_masters_finding(
         impact = f"{subject} queries for {slots_text(poll.slots_of(unknown_ids))}"
     cause = f"{'it does' if one else 'they do'} not know {joined(others)}"
     meet = _meet_command(poll, unknown_ids)
-    subcode, step, outlook = "unknown-dead-master", "", ""
+    subcode, outlook = "unknown-dead-master", ""
+    steps: list[str] = []
     if all(len(poll.answers[id_].known) == 1 for id_ in observer_ids):
         cause = f"{'it knows' if one else 'they know'} no other node"
-        subcode, step = "isolated-master", f"run {meet} there"
+        subcode, steps = "isolated-master", [f"run {meet} there"]
     elif not any(poll.is_dead(id_) for id_ in unknown_ids):
-        subcode, step = "forgotten-master", f"wait a minute, or run {meet} there"
+        subcode = "forgotten-master"
+        steps = ["wait a minute", f"alternatively, run {meet} on {joined(names)}"]
         outlook = f"{joined(names)} will rediscover {joined(others)} in a minute"
     finding = replace(rejected_queries_finding(subcode, cause), impact=impact, nodes=tuple(names))
-    return replace(finding, outlook=outlook, next_step=step, short_step=meet if step else "")
+    return replace(finding.with_steps(steps), outlook=outlook, short_step=meet if steps else "")
 
 
 def _meet_command(poll: PollResult, ids: Iterable[str]) -> str:

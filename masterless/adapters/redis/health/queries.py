@@ -193,7 +193,7 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
             "max-clients",
             "existing connections work, but new ones are rejected",
             "existing connections work",
-            ["close some, or raise the limit with CONFIG SET"],
+            ["close some connections", "alternatively, raise the limit with CONFIG SET"],
         )
         yield CandidateFinding(
             replace(finding, impact=f"{name} {FULL}", nodes=(name,)), LASTS_US // 2
@@ -259,18 +259,19 @@ def _down_replica_ids(poll: PollResult, masters: list[NodeEntry]) -> list[str]:
 def _diagnose_cluster_down(poll: PollResult, unassigned: list[SlotRange]) -> Finding:
     """Diagnose a cluster that is down although no master has failed."""
     if len(poll.lines) == 1 and not poll.foreign:
-        step = "join its cluster with CLUSTER MEET, or create a cluster if it has none"
-        return rejected_queries_finding(
-            "single-node", "this node knows no other node", steps=[step]
-        )
+        steps = ["join its cluster with CLUSTER MEET", "if it has no cluster, create one"]
+        return rejected_queries_finding("single-node", "this node knows no other node", steps=steps)
     if not poll.masters:
         step = "assign the slots with redis-cli --cluster create"
         return rejected_queries_finding("not-created", "no slot has a master yet", steps=[step])
     if unassigned:
         has, them = ("has", "it") if is_one_slot(unassigned) else ("have", "them")
-        step = f"CLUSTER MEET the node that owned {them}; use ADDSLOTS only if its data is lost"
+        steps = [
+            f"CLUSTER MEET the node that owned {them}",
+            "use ADDSLOTS only if that node's data is lost",
+        ]
         return rejected_queries_finding(
-            "unowned-slots", f"{slots_text(unassigned)} {has} no owner", steps=[step]
+            "unowned-slots", f"{slots_text(unassigned)} {has} no owner", steps=steps
         )
     reached = sum(m.state is MemberState.ALIVE for m in poll.masters)
     if 2 * reached > len(poll.masters):

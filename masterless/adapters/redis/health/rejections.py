@@ -53,11 +53,12 @@ REFUSALS: Final = {
     "READONLY": "considers itself a replica",
 }
 """The errors with which a master rejects writes, and their causes."""
+_CHECK_DISK: Final = "check the log and the free disk space"
 _REMEDIES: Final = {
-    "MISCONF": "check the log and the free disk space",
-    "OOM": "raise maxmemory if the host has free memory, or delete unneeded keys",
-    "NOREPLICAS": f"compare the connected replicas with {MIN_REPLICAS}",
-    "READONLY": "compare ROLE with CLUSTER NODES",
+    "MISCONF": (_CHECK_DISK,),
+    "OOM": ("raise maxmemory if the host has free memory", "alternatively, delete unneeded keys"),
+    "NOREPLICAS": (f"compare the connected replicas with {MIN_REPLICAS}",),
+    "READONLY": ("compare ROLE with CLUSTER NODES",),
 }
 
 
@@ -154,7 +155,7 @@ class WriteErrorTracker:
             impact = f"{name} cannot save to disk"
             finding = Finding(
                 "writes-refused", impact, cause, (name,), short_cause=short, subcode="save-failed",
-                next_step=_REMEDIES["MISCONF"],
+                next_step=_CHECK_DISK,
             )  # fmt: skip
             yield CandidateFinding(finding)
 
@@ -167,8 +168,8 @@ def _write_error_finding(
         causes = [*causes, f"it uses {format_bytes(used)} of {format_bytes(limit)}"]
     finding = Finding(
         "writes-refused", f"Writes to {slots_text(poll.slots_of(ids))} fail", ", ".join(causes),
-        tuple(poll.names_of(ids)), short_cause=causes[0], subcode=error.lower(), next_step=_REMEDIES[error],
-    )  # fmt: skip
+        tuple(poll.names_of(ids)), short_cause=causes[0], subcode=error.lower(),
+    ).with_steps(_REMEDIES[error])  # fmt: skip
     if error == "OOM":
         return _with_memory_advice(poll, finding, ids)
     if error != "NOREPLICAS":
@@ -183,9 +184,8 @@ def _with_memory_advice(poll: PollResult, finding: Finding, ids: list[str]) -> F
     """Replace the advice to delete keys, unless data fills the memory."""
     if names := poll.names_of(id_ for id_ in ids if _excess_buffer_bytes(poll.info_of(id_))):
         return replace(
-            finding,
+            finding.with_steps([_close_clients_step(joined(names))]),
             cause=f"{finding.cause}, because of client buffers",
-            next_step=_close_clients_step(joined(names)),
             short_step="close the largest clients",
         )
     if not any(_is_full(poll.info_of(id_)) for id_ in ids):
@@ -249,13 +249,15 @@ def check_redirects(poll: PollResult) -> Iterator[CandidateFinding]:
     ]  # fmt: skip
     if pairs:
         sources, targets = (poll.names_of({*ids}) for ids in zip(*pairs, strict=True))
+        steps = [
+            "set cluster-announce-hostname on all nodes",
+            f"alternatively, set cluster-preferred-endpoint-type to ip on {joined(sources)}",
+        ]
         finding = Finding(
             "queries-refused", f"{with_verb(sources, 'redirects', 'redirect')} clients to an unknown host",
             f"{with_verb(targets, 'announces', 'announce')} no hostname", tuple(sources),
-            next_step="set cluster-announce-hostname on all nodes, or set "
-            f"cluster-preferred-endpoint-type to ip on {joined(sources)}",
             short_step="set cluster-announce-hostname", subcode=NO_ENDPOINT,
-        )  # fmt: skip
+        ).with_steps(steps)  # fmt: skip
         yield CandidateFinding(finding)
 
 

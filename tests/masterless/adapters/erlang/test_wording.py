@@ -157,7 +157,7 @@ FINDINGS = {
         {
             "impact": "Mnesia writes hang",
             "cause": "d@h is paused or hung",
-            "next_step": "resume it with SIGCONT, or terminate it",
+            "next_step": "resume it with SIGCONT; alternatively, terminate it",
         },
         {
             "impact": "Calls to d@h hang",
@@ -169,7 +169,7 @@ FINDINGS = {
         {
             "impact": "Mnesia writes hang",
             "cause": "d@h is paused or hung",
-            "next_step": "resume it with SIGCONT, or terminate it",
+            "next_step": "resume it with SIGCONT; alternatively, terminate it",
         },
         {
             "impact": "Calls to d@h hang",
@@ -181,7 +181,7 @@ FINDINGS = {
         {
             "impact": "Mnesia writes to quiz hang",
             "cause": "d@h is paused or hung",
-            "next_step": "resume it with SIGCONT, or terminate it",
+            "next_step": "resume it with SIGCONT; alternatively, terminate it",
         },
         {
             "impact": "Calls to d@h hang",
@@ -219,7 +219,7 @@ FINDINGS = {
         {
             "impact": "Transactions on score hang",
             "cause": "2 are waiting for a lock held by <0.620.0> on b@h",
-            "next_step": "inspect that process, or kill it to abort its transaction",
+            "next_step": "inspect that process; alternatively, kill it to abort its transaction",
         }
     ],
     "mnesia stopped everywhere": [
@@ -273,7 +273,7 @@ FINDINGS = {
     "specified node down": [
         {
             "impact": "d@h is not running",
-            "next_step": "start it, or correct the address",
+            "next_step": "start it; alternatively, correct the address",
             "short_step": "start it",
         }
     ],

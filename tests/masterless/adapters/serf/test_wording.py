@@ -28,7 +28,7 @@ FINDINGS = {
     "address of no member": [
         {
             "impact": "No Serf agent responds at 127.0.0.1:PORT (Connection refused)",
-            "next_step": "start it, or correct the address",
+            "next_step": "start it; alternatively, correct the address",
             "short_step": "start it",
         }
     ],

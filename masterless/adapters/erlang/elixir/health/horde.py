@@ -148,10 +148,9 @@ def _check_absent_members(
         "member-away",
         f"{joined(absent)} {verb} of {fixed[0].label}, but no node is connected to {pronoun}",
         nodes=tuple(absent),
-        next_step=f"start {pronoun}, or remove {pronoun} from the members",
         subcode="horde-member-absent",
         link="members",
-    )
+    ).with_steps([f"start {pronoun}", f"alternatively, remove {pronoun} from the members"])
 
 
 DIAGNOSES: Final = (

@@ -234,18 +234,20 @@ def _check_ring_owners(
             is_hidden = states[node].hidden.issuperset(absent)
             subject = f"{absent[0]} is" if len(absent) == 1 else "those nodes are"
             pronoun = "it" if len(absent) == 1 else "them"
-            step = f"start {pronoun}, or remove {pronoun} from the ring"
+            steps = [f"start {pronoun}", f"alternatively, remove {pronoun} from the ring"]
             if is_hidden:
-                step = f"remove {pronoun} from the ring, and exclude {pronoun} with node_blacklist or node_whitelist"
+                steps = [
+                    f"remove {pronoun} from the ring",
+                    f"exclude {pronoun} with node_blacklist or node_whitelist",
+                ]
             return Finding(
                 "queries-refused",
                 f"Ring {name} routes {fraction} of its keys to {joined(absent)}",
                 f"{subject} {'hidden' if is_hidden else 'not connected'}",
                 tuple(absent),
-                next_step=step,
                 subcode="ring-owner-hidden" if is_hidden else "ring-owner-absent",
                 link="ring",
-            )
+            ).with_steps(steps)
     return None
 
 

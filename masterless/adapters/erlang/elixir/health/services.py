@@ -215,10 +215,11 @@ def _missing_finding(node: NodeId, services: list[_Service]) -> Finding:
         f"{subject} not started on {node} since the node restarted",
         "the node no longer takes part",
         (node,),
-        next_step=f"start {pronoun} on {node}, or restart masterless if you removed {pronoun} on purpose",
         short=f"`{services[0].name}` has not started on {node}",
         short_step=f"start {pronoun}",
         subcode=SERVICE_MISSING,
+    ).with_steps(
+        [f"start {pronoun} on {node}", f"if you removed {pronoun} on purpose, restart masterless"]
     )
 
 

@@ -348,7 +348,7 @@ async def test_every_width_warns_that_the_replicas_have_the_keys(variant: str) -
     replicas = {name.replace("r", "r2910") for name in variant.split("_")}
     assert replicas <= {*re.findall(r"r\d+", seen.status.verdict.partition("TAKEOVER")[2])}
     masters = {"r29104": "r29103", "r29105": "r29101", "r29106": "r29102"}
-    later_steps = seen.finding.next_step.removeprefix(seen.finding.first_step)
+    later_steps = "; ".join(seen.finding.steps[1:])
     assert not any(masters[replica] in later_steps for replica in replicas)
 
 
