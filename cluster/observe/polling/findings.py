@@ -149,7 +149,7 @@ def unknown_address_finding(
     if cause:
         return Finding("member-away", impact, cause, subcode="unknown-address-alone")
     pronoun = "it" if len(addresses) == 1 else "them"
-    return Finding(
-        "member-away", impact, "no member has that address",
-        next_step=f"add {pronoun}, or correct the address", subcode="unknown-address",
-    )  # fmt: skip
+    finding = Finding(
+        "member-away", impact, "no member has that address", subcode="unknown-address"
+    )
+    return finding.with_steps([f"add {pronoun}", "alternatively, correct the address"])

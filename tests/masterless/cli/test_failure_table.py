@@ -9,7 +9,7 @@ from typing import get_args
 import pytest
 
 from cluster.client.errors import RequestError
-from cluster.client.failure_table import FAILURE_TABLE, describe_failure, direct_step, member_step
+from cluster.client.failure_table import FAILURE_TABLE, describe_failure, direct_step, member_steps
 from cluster.client.protocol import HttpReply
 from cluster.client.results import KeyList, ListGap
 from cluster.facts.observer import CertificatesObserved
@@ -73,8 +73,8 @@ def assert_advice(view: ClusterView, at: int, kind: FailureKind, address: str) -
     """Check that the report has the table's step, and blames the network only without a response."""
     text = " ".join([*status_text(build_status(view, at)), *operator_advice(view, at)])
     text = " ".join(text.split()).lower()
-    step = member_step(kind, "n2", [address]).removesuffix(".").lower()
-    assert ("--tls-cert" if kind == "expired" else step) in text
+    for step in member_steps(kind, "n2", [address]):
+        assert ("--tls-cert" if kind == "expired" else step.removesuffix(".").lower()) in text
     if FAILURE_TABLE[kind].contact != "none" or kind == "unlisted":
         assert [word for word in NETWORK_WORDS if word in text] == []
 
@@ -107,7 +107,7 @@ async def test_incidents_and_flow_give_the_advice_for_the_cause(
         texts.append(pipelines["unread"]["n2"])
     for text in texts:
         assert describe_failure(history.failures["n2"]) in text
-        assert member_step(kind, "n2", [addresses["n2"]]) in text
+        assert " ".join(member_steps(kind, "n2", [addresses["n2"]])) in text
 
 
 @pytest.mark.slow
@@ -129,7 +129,7 @@ async def test_commands_give_advice_only_for_a_member_that_might_be_running(
     keys = KeyList([], None, {"n2": "refused"}, failures)
     key_list = " ".join(key_list_notes(keys, running, "status", here=False, in_words=False))
 
-    step = member_step("refused", "n2", [addresses["n2"]])
+    (step,) = member_steps("refused", "n2", [addresses["n2"]])
     has_advice = [step in text for text in (incidents, members, flow, key_list)]
     assert has_advice == [state is MemberState.ALIVE] * 4
     assert history.silent == pipelines["silent"] == ["n2"]
@@ -236,7 +236,7 @@ def test_key_list_gives_the_advice_instead_of_waiting() -> None:
     failure = RequestFailure("token-rejected", "127.0.0.1:7502")
     keys = KeyList([], ListGap("nodes-unread", "-"), {"n2": "-"}, {"n2": failure})
     text = " ".join(key_list_notes(keys, keys.failures, "status", here=False, in_words=False))
-    assert member_step(failure.kind, "n2", [failure.address]) in text
+    assert " ".join(member_steps(failure.kind, "n2", [failure.address])) in text
     assert "recovered" not in text
 
 

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.client.failure_table import ADD_ROUTE, FAILURE_TABLE, has_responded, member_step
+from cluster.client.failure_table import ADD_ROUTE, FAILURE_TABLE, has_responded, member_steps
 from cluster.client.protocol import REQUIRES_TLS
 from cluster.config import SECOND
 from cluster.observe.health.absences import unreported_members
@@ -54,24 +54,22 @@ def check_http_apis(assessment: Assessment) -> Iterator[Finding]:
     if unreachable := [name for name in failing if name not in (*overloaded, *encrypted)]:
         yield _failing_api_finding(view, unreachable)
     if encrypted:
-        yield replace(
-            _failing_api_finding(view, encrypted),
-            next_step=_next_step("requires-tls"),
-            short_step="enable TLS on all nodes",
-        )
+        finding = _failing_api_finding(view, encrypted)
+        finding = replace(finding, short_step="enable TLS on all nodes")
+        yield finding.with_steps(failure_steps("requires-tls", encrypted))
     if overloaded:
         yield replace(
             _failing_api_finding(view, overloaded),
             subcode="http-overloaded",
             short=f"{with_verb(overloaded, 'has', 'have')} too many connections",
-            next_step=_next_step("overloaded"),
             short_step="close idle connections",
-        )
+        ).with_steps(failure_steps("overloaded", overloaded))
 
 
-def _next_step(kind: FailureKind) -> str:
-    """Return the advice for a kind of failure as a clause. That advice must name no node."""
-    return uncapitalize(FAILURE_TABLE[kind].step, ()).removesuffix(".")
+def failure_steps(kind: FailureKind, names: Sequence[NodeId]) -> list[str]:
+    """Return the advice for a kind of failure as clauses. That advice must name no address."""
+    steps = member_steps(kind, joined(names), [""])
+    return [uncapitalize(step, ()).removesuffix(".") for step in steps]
 
 
 def _failing_api_finding(view: ClusterView, names: list[NodeId]) -> Finding:
@@ -244,15 +242,15 @@ def request_advice(case: Case) -> Iterator[AdviceStep]:
     for name, failure in failures.items():
         nodes.setdefault(failure.kind, []).append(name)
     for kind, names in nodes.items():
-        text = member_step(kind, joined(names), [failures[name].address for name in names])
+        steps = member_steps(kind, joined(names), [failures[name].address for name in names])
         # A refusal without an alarm comes from an address that might be valid only on another host.
         has_alarm = any(assessment.view.nodes[name].window_fails for name in names)
         if kind in ("unreachable", "refused") and not has_alarm:
             if retry := _other_address_step(assessment, names):
-                text = f"{retry} If that fails too, {text[0].lower()}{text[1:]}"
-            yield AdviceStep(f"{text} {ADD_ROUTE}", action="open-route", nodes=names)
-        elif text:
-            yield AdviceStep(text)
+                steps[:1] = retry, f"If that fails too, {uncapitalize(steps[0], ())}"
+            yield AdviceStep.of_parts([*steps, ADD_ROUTE], action="open-route", nodes=names)
+        elif steps:
+            yield AdviceStep.of_parts(steps)
 
 
 def _failures_to_repair(assessment: Assessment) -> dict[NodeId, RequestFailure]:

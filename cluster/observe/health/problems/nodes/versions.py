@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.client.failure_table import member_step
+from cluster.observe.health.problems.nodes.unread_nodes import failure_steps
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.view.format import joined, with_verb
-from cluster.observe.wording.finding_text import uncapitalize
 from cluster.values.observer.findings import Finding
 from cluster.version import OLDEST_PEER_VERSION
 
@@ -27,11 +26,10 @@ def check_versions(assessment: Assessment) -> list[Finding]:
         names,
         impact=f"{joined(names)} cannot take part in the cluster",
         cause=f"{with_verb(names, 'runs', 'run')} {version}",
-        next_step=uncapitalize(member_step("old-version", joined(names), [""]), ()).rstrip("."),
         short_text=f"{with_verb(names, 'runs', 'run', SHORT_NAMES_MAX)} {version}",
         short_step=f"upgrade {joined(names, SHORT_NAMES_MAX)}",
     )
-    return [alarm]
+    return [alarm.with_steps(failure_steps("old-version", names))]
 
 
 RULES: Final = (
