@@ -55,7 +55,7 @@ def is_unrelated(scene: Scene, trace: CausalTrace) -> bool:
     # No request can meet a node that the cluster has removed.
     if incidents := [each for each in _active_incidents(scene) if not each.removed]:
         nodes = _nodes_of(trace)
-        return not any(_affects(incident, nodes) for incident in incidents)
+        return not any(_affects(scene.view, incident, nodes) for incident in incidents)
     return standing_departure(scene.view) is not None or _has_suspicion_from_loss(scene)
 
 
@@ -75,9 +75,12 @@ def _nodes_of(trace: CausalTrace) -> set[NodeId]:
     return nodes
 
 
-def _affects(incident: IncidentAccount, nodes: set[NodeId]) -> bool:
+def _affects(view: ClusterView, incident: IncidentAccount, nodes: set[NodeId]) -> bool:
+    """A request on one side meets a split too, if the key has also been written on another side."""
     if incident.sides:
-        return sum(not nodes.isdisjoint(side) for side in incident.sides) > 1
+        writers = {each.node for each in view.followed.writes if each.began > incident.began}
+        involved = nodes | writers
+        return sum(not involved.isdisjoint(side) for side in incident.sides) > 1
     return incident.subject in nodes
 
 
