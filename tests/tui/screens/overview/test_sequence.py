@@ -14,6 +14,7 @@ from tests.system.truth.runs.scenarios import Scenario
 from tests.system.truth.runs.schedules import Schedule, ScheduleRun, draw_schedule
 from tests.tui.screens.overview.layout_checks import STAGE_TIME
 from tests.tui.screens.overview.simulated import SimulatedCluster, card_regions
+from tui.explain.active_faults import has_active_fault
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import pictured_story
 from tui.explain.ring_state import ring_state
@@ -41,6 +42,10 @@ class Shown(NamedTuple):
     """The nodes that the picture names, and the nodes that aren't healthy."""
     cause: object
     """The members and their sides, which decide how many columns fit."""
+    is_blank: bool
+    has_active_fault: bool
+    shows_only_fault: bool
+    """Whether the picture is that of an active cut or delay, and all incidents are over."""
 
 
 def shown_in(scene: Scene, size: tuple[int, int]) -> Shown:
@@ -55,6 +60,7 @@ def shown_in(scene: Scene, size: tuple[int, int]) -> Shown:
     needed = {name for step in story.steps for link in step.links for name in link[:2]}
     needed |= {each.node for step in story.steps for each in (step.remark, *step.marks) if each}
     needed |= {name for name, node in state.states.items() if not node.healthy}
+    is_of_link = any(each.began == story.played_since for each in scene.view.episodes.links)
     return Shown(
         at=scene.now,
         picture=(story.titles[0], story.played_since) if story.sections else None,
@@ -62,7 +68,17 @@ def shown_in(scene: Scene, size: tuple[int, int]) -> Shown:
         columns=frozenset(regions.keys() - {"others"}),
         needed=frozenset(needed),
         cause=(list(state.states), state.sides),
+        is_blank=not story.sections and not story.steps,
+        has_active_fault=has_active_fault(scene),
+        shows_only_fault=is_of_link and all(incident.ended for incident in scene.view.incidents),
     )
+
+
+def is_all_that_is_left(before: Shown, after: Shown) -> bool:
+    """Return whether an active fault's picture fills a blank panel, or follows a finished incident."""
+    if before.is_blank:
+        return after.has_active_fault
+    return after.shows_only_fault and before.picture is not None
 
 
 def returned_pictures(frames: list[Shown]) -> Iterator[str]:
@@ -70,7 +86,8 @@ def returned_pictures(frames: list[Shown]) -> Iterator[str]:
     for before, after in pairwise(frames):
         if before.picture != after.picture:
             replaced.add(before.picture)
-            if after.picture is not None and after.picture in replaced:
+            has_returned = after.picture is not None and after.picture in replaced
+            if has_returned and not is_all_that_is_left(before, after):
                 yield f"{after.at}: {after.picture} returns"
 
 
