@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from cluster.facts.node import MessageReceived, MessageSent
 from cluster.protocol.inputs import PacketReceived
-from cluster.protocol.messages import Compound, GetRequest, ReplicaValue
+from cluster.protocol.messages import Compound, GetRequest, PushPull, ReplicaValue, ReplicaWrite
 from cluster.protocol.records.versions import Versions
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.faults import TimedFault
@@ -124,7 +124,27 @@ class Wiretap:
             self.read_repairs[host.name].append(now)
         had, has = values_of(before[self.key]), values_of(self._versions_on(host, self.key))
         if gained := tuple(value for value in has if value not in had):
-            self.gains.append(Gain(now, packet.sender, host.name, gained, bodies))
+            gain = Gain(now, packet.sender, host.name, gained, bodies)
+            self.gains.append(self._credit_postponed_write(gain))
+
+    def _credit_postponed_write(self, gain: Gain) -> Gain:
+        """Return a gain with the write that carried its values. A push/pull carries no values, but
+        it can admit a process whose writes the receiver has postponed.
+        """
+        if not all(isinstance(body, PushPull) for body in gain.bodies):
+            return gain
+        started_at, _ = self.changes(gain.target, "running")[-1]
+        carriers: list[tuple[int, NodeId, ReplicaWrite]] = []
+        for source in self.world.hosts:
+            for at, body, _ in self.delivered[source, gain.target]:
+                if at < started_at or not isinstance(body, ReplicaWrite):
+                    continue
+                if body.key == self.key and set(gain.values) <= set(values_of(body.versions)):
+                    carriers.append((at, source, body))
+        if not carriers:
+            return gain
+        _, source, write = min(carriers, key=lambda carrier: carrier[0])
+        return gain._replace(source=source, bodies=(write,))
 
     def _versions_on(self, host: Host, key: bytes) -> Versions | None:
         """Return the versions of a key, including those that await their commit."""
