@@ -375,6 +375,8 @@ class Judge:
         )
 
     def value_changed(self, meaning: Meaning) -> bool:
+        """A replica serves a value before its commit, and a later write can join that commit."""
+
         def holds(states: list[tuple[str, ...]]) -> bool:
             for index, state in enumerate(states[1:], 1):
                 had = not meaning.before or any(
@@ -384,7 +386,10 @@ class Judge:
                     return True
             return False
 
-        return all(holds(self.states(name, "values")) for name in meaning.nodes)
+        return all(
+            holds(self.states(name, "values")) or holds(self.states(name, "readable values"))
+            for name in meaning.nodes
+        )
 
     def stores(self, meaning: Meaning) -> bool:
         """Without nodes, the values have been overwritten."""

@@ -123,6 +123,8 @@ class Wiretap:
         if any(before[key] != self._versions_on(host, key) for key in read_keys):
             self.read_repairs[host.name].append(now)
         had, has = values_of(before[self.key]), values_of(self._versions_on(host, self.key))
+        if had != has:
+            self._note(host, [("readable values", had), ("readable values", has)])
         if gained := tuple(value for value in has if value not in had):
             gain = Gain(now, packet.sender, host.name, gained, bodies)
             self.gains.append(self._credit_postponed_write(gain))
