@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from cluster.analysis.incidents.model import Incident, StageName
 from cluster.observe.state.incident_accounts import incident_accounts
@@ -17,7 +17,8 @@ def unneeded_stages(run: Run, scene: Scene) -> Iterator[str]:
     for account in accounts:
         if 0 < account.ended < truths[0].at or account.began > truths[0].at:
             continue  # Any work belongs to another incident.
-        work = set.intersection(*(_waiting_work(truth, account) for truth in truths))
+        splits = [each for each in accounts if each.sides and each.stage("hints").open]
+        work = set.intersection(*(_waiting_work(truth, account, splits) for truth in truths))
         for name in sorted(work & _unneeded(account)):
             yield f"{name} is not needed for {account.subject}, but its work waits"
     shown = displayed_incident(scene)
@@ -38,12 +39,17 @@ def _has_hints_for_member(truth: Truth, name: str) -> bool:
     return is_member and any(name in node.hint_targets for node in nodes)
 
 
-def _waiting_work(truth: Truth, incident: Incident) -> set[StageName]:
+def _waiting_work(truth: Truth, incident: Incident, splits: Sequence[Incident]) -> set[StageName]:
+    """Return the stages that have work. A hint that can't cross one of `splits` belongs to that
+    split, whose Keep hints stage is running.
+    """
     work: set[StageName] = set()
     for name, node in truth.running.items():
         targets = node.hint_targets.intersection(
             truth.running if incident.sides else incident.subjects
         )
+        for split in splits:
+            targets -= {target for target in targets if split.separates(name, target)}
         if any(incident.separates(name, target) for target in targets):
             work.update(("hints", "returned"))
         if name not in incident.subjects or incident.false_alarm:
