@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from cluster.config import MS, SECOND
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
-from cluster.values.fault_actions import parse_fault, toggle_if_repeated
+from cluster.values.fault_actions import FaultAction, parse_fault, toggle_if_repeated
 from tests.system.truth.runs.delivery import StreamedCluster
 from tests.system.truth.runs.scenarios import Scenario, Step, draw_commands, draw_scenario
 from tui.scene import Scene
@@ -97,7 +97,9 @@ class ScheduleRun(StreamedCluster):
         for step in (1, *self.schedule.scenario.steps):
             if isinstance(step, str):
                 action = parse_fault(step)
-                if not self.schedule.scenario.refuses(action):
+                if not self.schedule.scenario.refuses(action) and not self._splits_off_no_process(
+                    action
+                ):
                     self.send(toggle_if_repeated(action))
                 continue
             for _ in range(step * SECOND // step_us):
@@ -105,6 +107,12 @@ class ScheduleRun(StreamedCluster):
                     self._write_next_value()
                 self.advance(step_us)
                 yield self.scene
+
+    def _splits_off_no_process(self, action: FaultAction) -> bool:
+        """Return whether a split names only stopped nodes, which the simulator rejects."""
+        if action.order != "split" or not action.nodes:
+            return False
+        return all(self.world.host(name).node is None for name in action.nodes)
 
     def _write_next_value(self) -> None:
         hosts = self.world.hosts.values()
