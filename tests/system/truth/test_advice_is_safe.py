@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from cluster.client.errors import RequestError
 from cluster.config import SECOND
+from cluster.observe.health.advice import advice_steps
 from cluster.observe.health.findings import assess_health
 from cluster.protocol.inputs import ForgetCommand
 from cluster.runtime.http_api.http_client import REFUSES
@@ -117,7 +118,16 @@ def test_only_the_restart_with_old_disks_has_the_warning() -> None:
         (stop,) = (step for step in steps if "stop all nodes" in step)
         assert stop.lower().startswith("if ")
         assert "restart" not in stop
+        assert "kill -9" in stop  # SIGTERM makes a 0.15 node leave.
         assert stop != steps[0]
+
+
+def test_a_node_that_fails_after_it_has_lost_its_disk_is_to_be_brought_back() -> None:
+    faults = [(verb, name) for verb in ("kill", "wipe", "start") for name in ("n1", "n2", "n3")]
+    observer = LateObserver(Schedule([*faults, 10, ("kill", "n2"), 12], nodes=5))
+    first = advice_steps(observer.status(), observer.now)[0]
+    assert list(first.nodes) == ["n2"]
+    assert "restart it" in first.text
 
 
 def test_only_the_advice_for_a_demo_mentions_its_keys() -> None:

@@ -182,3 +182,16 @@ def test_each_step_that_gives_up_a_possible_only_holder_has_the_warning() -> Non
     for step in last_resorts:
         assert step.is_destructive
         assert all("can lose every key" in text for text in (step.text, *step.shorter))
+
+
+def test_the_return_of_a_keeper_is_advised_once_and_first() -> None:
+    cluster = cluster_after()
+    cluster.do("drain", "n5")
+    cluster.simulation.run(0.02)
+    for step in ("kill n5", "kill n2", "replace n2"):
+        cluster.do(*step.split())
+    cluster.simulation.run(12)
+    view, _ = views_of(cluster)
+    assert assess_health(view, cluster.now).find_alarm("owners-removed").steps == ()
+    first = advice_steps(view, cluster.now)[0]
+    assert (first.action, first.nodes) == ("restart", ("n5",))

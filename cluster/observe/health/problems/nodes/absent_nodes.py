@@ -196,8 +196,8 @@ def absence_advice(case: Case) -> Iterator[AdviceStep]:
         yield AdviceStep.of_parts(parts, shorter, "check-host", others)
     down = [name for name, state in unexplained.items() if state.word in ("dead", "removed")]
     lost = [name for name in down if not states[name].is_separated and name not in hung]
-    can_restart = not case.emptied.issuperset(lost)
-    to_restart = set(silent + exited + (lost if can_restart else [])).difference(keepers)
+    is_already_emptied = case.emptied.issuperset(lost)
+    to_restart = set(silent + exited + lost).difference(keepers)
     to_restart.update(_irremovable_leavers(assessment))
     yield from _restart_advice(assessment, sorted_nodes(to_restart))
     lost += [name for name in keepers if name in states and states[name].word == "left"]
@@ -206,7 +206,7 @@ def absence_advice(case: Case) -> Iterator[AdviceStep]:
     if assessment.architecture != "masterless":
         yield from _replacement_advice_with_master(assessment, lost)
         return
-    if can_restart:
+    if not is_already_emptied:
         yield _empty_start_advice(assessment, lost)
     yield _forget_advice(assessment, sorted_nodes(lost))
 

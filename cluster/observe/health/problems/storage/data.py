@@ -43,6 +43,7 @@ COPYING_US: Final = 5_000_000
 """Microseconds that a node has after its start or a ring change to receive its partitions before an
 alarm is raised.
 """
+_STOP_ALL: Final = "stop all nodes (a 0.15 node only with kill -9, or it gives its data away)"
 
 
 def check_write_audit(assessment: Assessment) -> Iterator[Finding]:
@@ -139,7 +140,7 @@ def check_emptied_nodes(assessment: Assessment) -> Iterator[Finding]:
         impact, cause = "All earlier writes are lost", "the cluster restarted without its data"
         steps = [
             "find the original data or a backup",
-            "once you have that data, stop all nodes",
+            f"once you have that data, {_STOP_ALL}",
             "once all nodes are stopped, restart them with that data, which discards newer writes",
         ]
         yield diagnosed_finding("data-lost", impact, cause, subcode="all-disks").with_steps(steps)
@@ -159,10 +160,9 @@ def check_emptied_nodes(assessment: Assessment) -> Iterator[Finding]:
 
 
 def lost_data_text(names: tuple[NodeId, ...], max_names: int = 5) -> str:
-    """Describe nodes that lost their data at the same time, without a final period."""
-    if len(names) == 1:
-        return f"{names[0]} restarted with an empty data directory"
-    return f"{joined(names, max_names)} restarted together with empty data directories"
+    """Describe nodes that lost their data, without a final period."""
+    directories = singular_or_plural(names, "an empty data directory", "empty data directories")
+    return f"{joined(names, max_names)} restarted with {directories}"
 
 
 def check_client_writes(assessment: Assessment) -> list[Finding]:
@@ -179,7 +179,7 @@ def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
     cause = f"only {old_disks} had them"
     steps = [
         f"look for {old_disks}",
-        "if you find that data, stop all nodes",  # A running peer would reject an old disk as outdated.
+        f"if you find that data, {_STOP_ALL}",  # A running peer would reject an old disk as outdated.
         "once all nodes are stopped, restart them with that data, which discards the writes on the replacement",
         f"to give up the earlier writes instead, run {accept_loss_command(assessment)}",
     ]
@@ -207,7 +207,7 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
         f"start or reconnect {joined(names)} with the original data",
         f"to give up those writes instead, run {accept_loss_command(assessment)}",
     ]
-    yield diagnosed_finding(
+    finding = diagnosed_finding(
         "too-few-owners",
         impact,
         cause,
@@ -215,7 +215,9 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
         subcode="owners-removed",
         short=client_effect(assessment).short,
         short_step=steps[0],
-    ).with_steps(steps)
+    )
+    has_keeper_advice = set(names).issubset(assessment.keepers)
+    yield finding if has_keeper_advice else finding.with_steps(steps)
 
 
 def check_keepers(assessment: Assessment) -> Iterator[Finding]:
@@ -369,7 +371,7 @@ def empty_disk_advice(case: Case) -> Iterator[AdviceStep]:
         f"Check the mounts and the --data option of {joined(emptied)} for the old data."
     )
     parts = [
-        "If the old disks were only unmounted, stop all nodes.",
+        f"If the old disks were only unmounted, {_STOP_ALL}.",
         "Once all nodes are stopped, mount the old disks.",
         "Once the old disks are mounted, restart all nodes. Data that exists only on the new disks "
         "will be lost.",
