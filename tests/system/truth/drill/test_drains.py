@@ -192,6 +192,7 @@ def test_the_return_of_a_keeper_is_advised_once_and_first() -> None:
         cluster.do(*step.split())
     cluster.simulation.run(12)
     view, _ = views_of(cluster)
-    assert assess_health(view, cluster.now).find_alarm("owners-removed").steps == ()
+    superseded = assess_health(view, cluster.now).find_alarm("owners-removed")
+    assert (superseded.steps, superseded.short_step) == ((), "")
     first = advice_steps(view, cluster.now)[0]
     assert (first.action, first.nodes) == ("restart", ("n5",))

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.analysis.percentages import format_percent
 from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.problems.clients import client_effect
@@ -203,10 +205,6 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
     impact = f"Earlier writes to {counted(len(partitions), 'partition')} may be missing"
     # A node that owned a partition only briefly counts too, so the other copies can be complete.
     cause = f"they might be only on {joined(names)}"
-    steps = [
-        f"start or reconnect {joined(names)} with the original data",
-        f"to give up those writes instead, run {accept_loss_command(assessment)}",
-    ]
     finding = diagnosed_finding(
         "too-few-owners",
         impact,
@@ -214,10 +212,15 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
         nodes=tuple(names),
         subcode="owners-removed",
         short=client_effect(assessment).short,
-        short_step=steps[0],
     )
-    has_keeper_advice = set(names).issubset(assessment.keepers)
-    yield finding if has_keeper_advice else finding.with_steps(steps)
+    if set(names).issubset(assessment.keepers):
+        yield finding  # `keeper_advice` has the steps for these nodes.
+        return
+    steps = [
+        f"start or reconnect {joined(names)} with the original data",
+        f"to give up those writes instead, run {accept_loss_command(assessment)}",
+    ]
+    yield replace(finding, short_step=steps[0]).with_steps(steps)
 
 
 def check_keepers(assessment: Assessment) -> Iterator[Finding]:
