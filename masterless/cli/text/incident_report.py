@@ -341,7 +341,7 @@ def _failure_text(incident: Incident) -> str:
     if incident.kept_responding:
         return f"At least one peer lost its connection to {incident.subject}, which kept responding"
     if incident.restarted:
-        return f"{incident.subject} {fault_label(incident)}"
+        return f"{incident.subject} stopped, and later {fault_label(incident)}"
     return f"{incident.subject} stopped responding"
 
 

@@ -240,4 +240,4 @@ def test_return_without_data_is_remembered_after_another_restart() -> None:
     incidents = listed(observer).incidents
     assert ["without its data" in each.summary for each in incidents] == [False, True, False]
     assert [each.returned_empty for each in incidents] == [False, True, False]
-    assert "- n3 restarted without its data" in reported(observer)
+    assert "- n3 stopped, and later restarted without its data" in reported(observer)
