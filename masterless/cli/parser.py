@@ -23,6 +23,11 @@ from masterless.cli.errors import EXIT_USAGE
 from masterless.cli.output import warn
 
 CommandHandler = Callable[[argparse.Namespace], int]
+_WORD_SIMILARITY_MIN: Final = 0.6
+_OPTION_SIMILARITY_MIN: Final = 0.8
+"""Similarity from which an option counts as misspelled. All options share their two hyphens, and many
+share a word, although their meanings differ.
+"""
 
 
 def suggest_closest(word: str, candidates: Iterable[str]) -> str:
@@ -32,7 +37,8 @@ def suggest_closest(word: str, candidates: Iterable[str]) -> str:
     from difflib import get_close_matches
 
     by_lowercase = {candidate.lower(): candidate for candidate in candidates}
-    matches = get_close_matches(word.lower(), by_lowercase, 1)
+    cutoff = _OPTION_SIMILARITY_MIN if word.startswith("--") else _WORD_SIMILARITY_MIN
+    matches = get_close_matches(word.lower(), by_lowercase, 1, cutoff)
     return f"did you mean {by_lowercase[matches[0]]}?" if matches else ""
 
 

@@ -118,7 +118,7 @@ def add_launch_commands(commands: Commands) -> None:
     parser = commands.add("node", node_command, "Run a single node in the foreground")
     parser.epilog = NODE_EPILOG
     # The defaults of a node are slow to import.
-    if {"node", "completion"} & set(commands.called[:2]):
+    if {"node", "completion"} & {word.lower() for word in commands.called[:2]}:
         from cluster.runtime.options import add_arguments
 
         add_arguments(parser)

@@ -235,6 +235,21 @@ def test_misspelled_argument_gets_a_suggestion(
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("option", ["--advertise-window", "--keep-places"])
+def test_option_with_another_meaning_is_not_suggested(
+    option: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    error = usage_error(capsys, "node", "--name", "n1", "--data", "unused", option)
+    assert option in error
+    assert "did you mean" not in error
+
+
+@pytest.mark.slow
+def test_help_for_a_command_ignores_letter_case(capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(capsys, "help", "Node") == run(capsys, "help", "node")
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "page"),
     [
