@@ -30,5 +30,5 @@ if __name__ == "__main__":
     try:
         with masterless.Client(sys.argv[1]) as client:
             run(client, *sys.argv[2:])
-    except (masterless.RequestError, masterless.OutcomeUnknownError) as error:
+    except (ValueError, masterless.RequestError, masterless.OutcomeUnknownError) as error:
         raise SystemExit(str(error)) from None

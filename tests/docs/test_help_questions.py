@@ -33,6 +33,7 @@ import masterless
         ("The port is already in use", ["local-cluster"]),
         ("Where does the demo keep its files?", ["install"]),
         ("How do I uninstall it?", ["install"]),
+        ("How do I replace a node?", ["maintenance"]),
     ],
 )
 def test_help_leads_with_the_page_that_answers_a_question(
