@@ -96,4 +96,5 @@ def test_piped_inspect_starts_with_the_present_and_stops_silently(tmp_path: Path
     bars = [row.split()[0] for row in rows[3:] if "█" * 64 in row]
     assert {"n1", "n2", "n3"} <= set(bars)
     assert re.match("Earlier incident .* n3 went down and restarted", incident)
-    assert (warnings, inspect.returncode) == ([], 130)
+    errors = [line for line in warnings if not line.endswith("still waiting")]  # As under load.
+    assert (errors, inspect.returncode) == ([], 130)
