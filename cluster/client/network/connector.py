@@ -19,6 +19,18 @@ from cluster.client.network.hostnames import is_name_mismatch, names_to_verify, 
 _default_tls = cache(ssl.create_default_context)
 
 
+class _TlsResponseHandler(ResponseHandler):
+    """A TLS connection that closes without waiting for the server's `close_notify` alert. asyncio
+    would wait up to 30 seconds for a hung server, or leak the socket if the event loop ends first.
+    """
+
+    def close(self) -> None:
+        open_transport = self.transport if self.is_connected() else None
+        super().close()  # This sends the client's own alert.
+        if open_transport is not None:
+            open_transport.abort()
+
+
 class RoutedConnector(aiohttp.BaseConnector):
     """A pool of HTTP connections that take the current route. It raises the same exceptions as
     aiohttp's `TCPConnector`.
@@ -38,12 +50,13 @@ class RoutedConnector(aiohttp.BaseConnector):
         loop, host = asyncio.get_running_loop(), req.url.raw_host or ""
         tls = (self._tls or _default_tls()) if req.is_ssl() else None
         name = (req.server_hostname or host).rstrip(".")
+        handler = _TlsResponseHandler if tls else ResponseHandler
         try:
             async with asyncio.timeout(timeout.sock_connect):
                 sock = disable_after_fork(await open_socket(host, req.port or 0))
                 with log_handshake(name) if tls else nullcontext():
                     _, protocol = await loop.create_connection(
-                        lambda: ResponseHandler(loop),
+                        lambda: handler(loop),
                         sock=sock,
                         ssl=tls,
                         server_hostname=name if tls else None,

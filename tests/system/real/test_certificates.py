@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import signal
 import ssl
 from collections.abc import Generator
 from pathlib import Path
@@ -36,6 +37,8 @@ from tui.screens.registry import paint_screen
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 NAMES = ("n1", "n2", "n3")
+TLS_SHUTDOWN_S = 30
+"""Seconds for which asyncio waits until a peer confirms the end of a TLS connection."""
 
 
 class TlsCluster:
@@ -256,6 +259,19 @@ async def test_open_dashboard_notices_each_new_certificate(
             await expect("HEALTHY", {})
         finally:
             await cancel_and_wait(task)
+
+
+async def test_client_closes_without_waiting_for_a_frozen_node(cluster: TlsCluster) -> None:
+    client = AsyncClient(cluster.url("n1"), tls=cluster.context())
+    await client.get("cart")
+    process = cluster.nodes.running["n1"]
+    process.send_signal(signal.SIGSTOP)
+    try:
+        async with asyncio.timeout(TLS_SHUTDOWN_S / 2):
+            await client.close()
+    finally:
+        process.send_signal(signal.SIGCONT)
+        await asyncio.to_thread(cluster.wait_until_healthy)
 
 
 def test_key_list_names_a_failed_handshake(cluster: TlsCluster) -> None:
