@@ -3,7 +3,7 @@
 The package metadata also uses `VERSION`.
 """
 
-VERSION: str = "0.16.0"
+VERSION: str = "0.17.0"
 OLDEST_PEER_VERSION = "0.15"
 """The oldest version from which a cluster can be upgraded node by node."""
 FULL_UPGRADE_STEP = (

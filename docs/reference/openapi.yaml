@@ -2,7 +2,7 @@
 openapi: 3.1.0
 info:
   title: masterless HTTP API
-  version: 0.16.0
+  version: 0.17.0
   description: Every node serves this API. Each GET operation also supports HEAD.
 servers:
 - url: http://127.0.0.1:7500

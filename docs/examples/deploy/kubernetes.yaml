@@ -29,7 +29,7 @@ spec:
       securityContext: {runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001}
       containers:
         - name: node
-          image: registry.example/masterless:0.16.0
+          image: registry.example/masterless:0.17.0
           # The loop holds the container while /pod/hold exists, so that you can work on its volume.
           # The hold ends when you delete the file or the pod. It also keeps a node that has left from
           # joining again before you scale down. Kubernetes retains that pod's volume, on which the
