@@ -10,6 +10,7 @@ from cluster.protocol.effects import Response
 from cluster.protocol.messages import (
     DeleteRequest,
     GetRequest,
+    Precondition,
     PutRequest,
     ReadResponse,
     Refusal,
@@ -77,7 +78,8 @@ def test_conditional_writes_under_majority_lose_no_increments(seed: int) -> None
         held = before.versions.siblings
         count = int(held[0].value or b"0") + 1 if held else 1
         seen = before.versions.context
-        return PutRequest(b"seats", str(count).encode(), context=seen, unchanged=True)
+        condition = Precondition(one_of=(seen,)) if seen else Precondition(absent=True)
+        return PutRequest(b"seats", str(count).encode(), context=seen, condition=condition)
 
     for turn in range(12):
         if turn == 6:
@@ -112,13 +114,14 @@ def test_majority_creates_a_key_only_once_until_it_is_deleted() -> None:
     def outcome(answer: Response | None) -> str:
         return answer.error if isinstance(answer, Refusal) else getattr(answer, "outcome", "")
 
-    new = PutRequest(b"seat", b"ada", unchanged=True)
+    new = PutRequest(b"seat", b"ada", condition=Precondition(absent=True))
     assert [outcome(cluster.ask(name, new)) for name in ("n2", "n4")] == ["ok", "changed"]
     first = cluster.ask("n3", GetRequest(b"seat"))
     assert isinstance(first, ReadResponse)
-    gone = DeleteRequest(b"seat", first.versions.context, unchanged=True)
+    unchanged = Precondition(one_of=(first.versions.context,))
+    gone = DeleteRequest(b"seat", first.versions.context, condition=unchanged)
     assert [outcome(cluster.ask(name, gone)) for name in ("n2", "n4")] == ["ok", "changed"]
-    late = PutRequest(b"seat", b"bob", context=first.versions.context, unchanged=True)
+    late = PutRequest(b"seat", b"bob", context=first.versions.context, condition=unchanged)
     assert [outcome(cluster.ask("n5", put)) for put in (late, new)] == ["changed", "ok"]
 
 

@@ -21,7 +21,6 @@ from cluster.protocol.messages import (
 from cluster.protocol.records.crdt import CounterAdd, MapUpdate, SetAdd
 from cluster.protocol.records.receipts import derive_write_id, issue_receipt
 from cluster.protocol.records.versions import Versions, with_receipts
-from cluster.protocol.store.conditions import CONDITION_GUARD
 from cluster.sim.simulator import START
 from tests.cluster.node.masters.scripted_voter import (
     acknowledge,
@@ -38,9 +37,9 @@ from tests.support.scripted import KEY, KEY2, B, C, D, ScriptedNode
 
 FIRST = stamped(1, 1)
 PUT = PutRequest(KEY, b"value")
-IF_ABSENT = replace(PUT, unchanged=True)
-IF_FIRST = replace(PUT, context=FIRST.context, unchanged=True)
-IF_PRESENT = replace(PUT, condition=Precondition(present=True), pw=CONDITION_GUARD)
+IF_ABSENT = replace(PUT, condition=Precondition(absent=True))
+IF_FIRST = replace(PUT, context=FIRST.context, condition=Precondition(one_of=(FIRST.context,)))
+IF_PRESENT = replace(PUT, condition=Precondition(present=True))
 INCREMENT = UpdateRequest(KEY, CounterAdd(1))
 LIMITS = {"value_bytes_max": 400}
 
@@ -50,10 +49,12 @@ each_conflict = pytest.mark.parametrize(
         pytest.param(PUT, IF_ABSENT, "changed", id="if absent"),
         pytest.param(PUT, IF_FIRST, "changed", id="if unchanged"),
         pytest.param(DeleteRequest(KEY), IF_PRESENT, "changed", id="if present"),
-        pytest.param(PUT, DeleteRequest(KEY, unchanged=True), "changed", id="delete"),
+        pytest.param(
+            PUT, DeleteRequest(KEY, condition=Precondition(absent=True)), "changed", id="delete"
+        ),
         pytest.param(
             INCREMENT,
-            replace(INCREMENT, condition=Precondition(absent=True), pw=CONDITION_GUARD),
+            replace(INCREMENT, condition=Precondition(absent=True)),
             "changed",
             id="update",
         ),

@@ -121,7 +121,7 @@ def test_delete_makes_room_for_a_recovered_write(cluster: SmallDisks) -> None:
 @pytest.mark.slow
 def test_write_on_a_minority_is_not_revealed(cluster: SmallDisks) -> None:
     assert cluster.get("n3", "c") == "!no quorum"
-    assert cluster.delete("c", unchanged=True) == "no quorum"
+    assert cluster.delete("c", condition=Precondition(absent=True)) == "no quorum"
     assert cluster.delete("c", condition=Precondition(absent=True)) == "no quorum"
     assert b"c" in cluster.copies("n1")
     cluster.restart("n2", "n3")

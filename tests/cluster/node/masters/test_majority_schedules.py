@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.node.masters.majority import Election, Majority
-from cluster.protocol.messages import PutRequest, Vote
+from cluster.protocol.messages import Precondition, PutRequest, Vote
 from cluster.protocol.store.operations import Operation
 from cluster.values.members import NodeId
 from tests.cluster.node.masters.three_voters import THREE, ThreeVoters
@@ -55,7 +55,7 @@ def corrupt_key_is_created_again(cluster: ThreeVoters) -> str | None:
     assert cluster.put(N1, "k", VALUE) == "ok"
     cluster.wait(0.1)
     corrupt_record_of_master(cluster)
-    cluster.ask(N1, PutRequest(b"k", b"second", unchanged=True))
+    cluster.ask(N1, PutRequest(b"k", b"second", condition=Precondition(absent=True)))
     return first_answer(cluster, N2)
 
 

@@ -24,7 +24,6 @@ from cluster.protocol.messages import (
 from cluster.protocol.records.crdt import CounterAdd
 from cluster.protocol.records.receipts import derive_write_id, issue_receipt
 from cluster.protocol.records.versions import EMPTY, Versions, scan_position, with_receipts
-from cluster.protocol.store.conditions import CONDITION_GUARD
 from cluster.sim.simulator import START
 from cluster.values.members import NOBODY
 from cluster.values.snapshot import FollowedMaster
@@ -232,7 +231,7 @@ def test_master_steps_down_when_a_follower_reports_a_later_term():
 def test_corrupt_record_is_not_overwritten_as_if_it_were_absent():
     node = master({KEY: FIRST})
     node.disk.try_corrupt_record(0, KEY)
-    node.ask(replace(PUT, unchanged=True))
+    node.ask(replace(PUT, condition=Precondition(absent=True)))
     finish_reading(node)
     assert node.recipients(Accept) == []
 
@@ -250,7 +249,7 @@ def test_uncommitted_writes_are_bounded_even_after_their_clients_have_timed_out(
 @pytest.mark.parametrize(
     ("rejected", "error"),
     [
-        (replace(PUT, condition=Precondition(absent=True), pw=CONDITION_GUARD), "changed"),
+        (replace(PUT, condition=Precondition(absent=True)), "changed"),
         (replace(PUT, condition=Precondition(present=True), pw=1), "quorum fixed"),
         (UpdateRequest(KEY, CounterAdd(1), write_id=derive_write_id(1)), "does not fit"),
     ],
@@ -266,9 +265,8 @@ def test_rejected_write_is_not_replicated(rejected, error):
 @pytest.mark.parametrize(
     ("fields", "cause"),
     [
-        ({"unchanged": True}, "already exists"),
-        ({"condition": Precondition(absent=True), "pw": CONDITION_GUARD}, "already exists"),
-        ({"unchanged": True, "context": {"another": 1}}, "has changed"),
+        ({"condition": Precondition(absent=True)}, "already exists"),
+        ({"condition": Precondition(one_of=({"another": 1},))}, "has changed"),
     ],
 )
 def test_failed_condition_names_its_cause(fields, cause):

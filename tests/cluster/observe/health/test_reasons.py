@@ -21,7 +21,7 @@ from cluster.observe.stories.story_selection import (
 )
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.inputs import RequestRefused, SnapshotQuery, StopCommand
-from cluster.protocol.messages import GetRequest, PutRequest, Refusal, RoomRequest
+from cluster.protocol.messages import GetRequest, Precondition, PutRequest, Refusal, RoomRequest
 from cluster.protocol.store.ring import partition_of
 from cluster.values.snapshot import HintCount, PathProblem, RecentOperations
 from masterless.cli.text.status_report import Reason, build_status, predict_outage
@@ -121,7 +121,10 @@ def test_failed_conditions_and_missing_keys_are_normal() -> None:
     world = formed(config=replace(DEMO, architecture=voters))
     world.call("n1", put(b"lock"))
     for _ in range(5):
-        assert world.call("n1", replace(put(b"lock"), unchanged=True)).error == "changed"
+        assert (
+            world.call("n1", replace(put(b"lock"), condition=Precondition(absent=True))).error
+            == "changed"
+        )
         world.call("n1", GetRequest(b"missing"))
     recent = inspected(world).nodes["n1"].recent
     assert (recent.key_requests.tried, recent.key_requests.failed, recent.errors) == (11, 0, ())

@@ -26,7 +26,7 @@ from cluster.protocol.messages import (
 )
 from cluster.protocol.records.crdt import RegisterSet, SetAdd, SetRemove
 from cluster.protocol.records.versions import EMPTY
-from cluster.protocol.store.conditions import CONDITION_GUARD, check_precondition
+from cluster.protocol.store.conditions import check_precondition
 from cluster.protocol.store.operations import REQUESTED_TRACES_PER_S, ReplyTo
 from tests.support.scripted import DEAD, DELETED, KEY, KEY2, NEW, OLD, A, B, C, D, E, ScriptedNode
 
@@ -42,9 +42,8 @@ LIMITS = {"key_bytes_max": 6, "value_bytes_max": 2}
         (PutRequest(KEY, b"123"), "value too long"),
         (GetRequest(KEY, pr=4), "quorum too large"),
         (DeleteRequest(KEY, w=4), "quorum too large"),
-        (DeleteRequest(KEY, pw=CONDITION_GUARD), "quorum too large"),
+        (DeleteRequest(KEY, pw=4), "quorum too large"),
         (DeleteRequest(b"room/a"), "reserved key"),
-        (DeleteRequest(KEY, unchanged=True), "no conditions"),
         (DeleteRequest(KEY, condition=Precondition(present=True)), "no conditions"),
     ],
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import masterless
-from cluster.protocol.messages import PutRequest, Refusal
+from cluster.protocol.messages import Precondition, PutRequest, Refusal
 from cluster.runtime.http_api.routes_kv import encode_context_header
 from masterless import Simulation
 from tests.cluster.runtime.http_api.fake_node import FakeNode, exchange, http, parse, window
@@ -106,7 +106,7 @@ def test_conditional_write_needs_majority(default: masterless.Client, method: st
 
 
 def test_conditional_write_over_the_binary_protocol_needs_majority() -> None:
-    response = World(1).call("n1", PutRequest(b"a", b"x", unchanged=True))
+    response = World(1).call("n1", PutRequest(b"a", b"x", condition=Precondition(absent=True)))
     assert isinstance(response, Refusal)
     assert (response.status, response.error) == (501, "no conditions")
 

@@ -6,7 +6,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from cluster.protocol.messages import DeleteRequest, GetRequest, PutRequest
+from cluster.protocol.messages import DeleteRequest, GetRequest, Precondition, PutRequest
 from cluster.protocol.records.versions import EMPTY, Versions
 from cluster.sim.clients.keys import CLIENT_TIMEOUT_US, KeyClients, KeyOperation, live_values
 from cluster.sim.clients.public import PublicClient
@@ -77,7 +77,10 @@ class FewKeyClients(KeyClients):
         if rng.random() >= self._condition_share:
             return request
         op.expected_values = live_values(read)
-        return replace(request, context=read.context if op.expected_values else {}, unchanged=True)
+        if not op.expected_values:
+            return replace(request, context={}, condition=Precondition(absent=True))
+        condition = Precondition(one_of=(read.context,))
+        return replace(request, context=read.context, condition=condition)
 
     def _on_done(self, op: KeyOperation) -> None:
         if not op.ended:
