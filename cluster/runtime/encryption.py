@@ -178,8 +178,6 @@ SESSIONS_MAX: Final = 8_192
 PEERS_MAX: Final = 8_192
 BOOT_RESPONSES_MAX: Final = 256
 """Maximum number of boot ID responses that this node sends between two calls to `refresh`."""
-FIRST_COUNTER: Final = 2**63
-"""Start of the datagram counter. Version 0.15 omits the receiver's name for a peer that starts lower."""
 
 
 @lru_cache(maxsize=PEERS_MAX)
@@ -247,7 +245,7 @@ class DatagramCipher:
         self._keyring = keyring
         self._send = send
         self._boot = os.urandom(BOOT_BYTES)
-        self._counter = FIRST_COUNTER
+        self._counter = 0
         self._ciphers: dict[bytes, AESGCM] = {}
         """Ciphers for outgoing datagrams, by secret ID."""
         self._sessions: dict[tuple[bytes, bytes], DecryptionSession] = {}

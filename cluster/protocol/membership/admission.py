@@ -59,8 +59,7 @@ class Admission:
         if not self._members.is_waiting or claim is None:
             return
         self._responded.add(sender)
-        # A node of version 0.15 that has left still reports data, and waits with this flag.
-        if (view.has_data and not claim.draining) or self._has_everyone_responded():
+        if view.has_data or self._has_everyone_responded():
             self._admit()
 
     def tick(self) -> None:

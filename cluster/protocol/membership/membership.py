@@ -717,7 +717,7 @@ class Membership:
             self._gossip_own_record(replace(own, incarnation=raised, is_drain_complete=is_complete))
 
     def stop(self) -> None:
-        """Announce that this process is stopping. Peers of version 0.15 see a dead member."""
+        """Announce that this process is stopping."""
         self.stopping = True
         self._gossip_own_record(replace(self.own_claim, state=MemberState.DEAD, accuser=self.me))
 

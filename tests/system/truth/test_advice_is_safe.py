@@ -118,7 +118,6 @@ def test_only_the_restart_with_old_disks_has_the_warning() -> None:
         (stop,) = (step for step in steps if "stop all nodes" in step)
         assert stop.lower().startswith("if ")
         assert "restart" not in stop
-        assert "kill -9" in stop  # SIGTERM makes a 0.15 node leave.
         assert stop != steps[0]
 
 

@@ -45,7 +45,6 @@ COPYING_US: Final = 5_000_000
 """Microseconds that a node has after its start or a ring change to receive its partitions before an
 alarm is raised.
 """
-_STOP_ALL: Final = "stop all nodes (a 0.15 node only with kill -9, or it gives its data away)"
 
 
 def check_write_audit(assessment: Assessment) -> Iterator[Finding]:
@@ -142,7 +141,7 @@ def check_emptied_nodes(assessment: Assessment) -> Iterator[Finding]:
         impact, cause = "All earlier writes are lost", "the cluster restarted without its data"
         steps = [
             "find the original data or a backup",
-            f"once you have that data, {_STOP_ALL}",
+            "once you have that data, stop all nodes",
             "once all nodes are stopped, restart them with that data, which discards newer writes",
         ]
         yield diagnosed_finding("data-lost", impact, cause, subcode="all-disks").with_steps(steps)
@@ -181,7 +180,7 @@ def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
     cause = f"only {old_disks} had them"
     steps = [
         f"look for {old_disks}",
-        f"if you find that data, {_STOP_ALL}",  # A running peer would reject an old disk as outdated.
+        "if you find that data, stop all nodes",  # A running peer would reject an old disk as outdated.
         "once all nodes are stopped, restart them with that data, which discards the writes on the replacement",
         f"to give up the earlier writes instead, run {accept_loss_command(assessment)}",
     ]
@@ -374,7 +373,7 @@ def empty_disk_advice(case: Case) -> Iterator[AdviceStep]:
         f"Check the mounts and the --data option of {joined(emptied)} for the old data."
     )
     parts = [
-        f"If the old disks were only unmounted, {_STOP_ALL}.",
+        "If the old disks were only unmounted, stop all nodes.",
         "Once all nodes are stopped, mount the old disks.",
         "Once the old disks are mounted, restart all nodes. Data that exists only on the new disks "
         "will be lost.",
