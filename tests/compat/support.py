@@ -25,7 +25,7 @@ import pytest
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
-LATEST_RELEASE = "02329776"
+LATEST_RELEASE = "04d3d2dd"
 TOKEN_FILE = HERE / "72649a08" / "tokens.txt"
 """The file with the API access tokens that the tests use for every release."""
 Headers = dict[str, str]

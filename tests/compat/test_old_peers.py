@@ -1,4 +1,4 @@
-"""Tests that real nodes refuse a node of version 0.14, and that the advice of the refusal works."""
+"""Tests that real nodes refuse a node of version 0.15, and that the advice of the refusal works."""
 
 import json
 from pathlib import Path
@@ -10,7 +10,7 @@ from tests.compat.support import ROOT, masterless, wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
-OLD_RELEASE = "fa3ea6bc"
+OLD_RELEASE = "02329776"
 NAMES = ("n1", "n2", "n3")
 KEYS = [f"/kv/key{number}" for number in range(20)]
 each_kind_of_cluster = pytest.mark.parametrize(
@@ -49,7 +49,7 @@ def test_new_node_exits_beside_an_old_cluster(options, name, tmp_path, capfd) ->
             nodes.kill(name)
         nodes.start(name, ROOT, *options)
         assert nodes.running[name].wait(30) == 1
-        assert "runs a version before 0.15" in capfd.readouterr().err
+        assert "runs a version before 0.16" in capfd.readouterr().err
         follow_the_advice(nodes, options)
 
 
