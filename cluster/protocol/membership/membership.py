@@ -123,6 +123,8 @@ class Membership:
         self.vouchers = Vouchers(self.roster, self.options)
         self.since: dict[NodeId, int] = {out.name: 0}
         self.last_heard: dict[NodeId, int] = {}
+        self.protocols: dict[NodeId, int] = {}
+        """The protocol number in the latest packet from each member."""
         self.seen_alive: set[NodeId] = set()
         """Members that this process has known to be running, from their own packets or from a peer.
         A record that any node has restored from its disk doesn't count.
@@ -579,7 +581,7 @@ class Membership:
         self.options.forget(name)
         self.suspicions.reported_dead.pop(name, None)
         self.seen_alive.discard(name)
-        for table in (self.since, self.last_heard):
+        for table in (self.since, self.last_heard, self.protocols):
             table.pop(name, None)
 
     def _store_member_record(self, claim: Claim) -> None:
