@@ -343,7 +343,7 @@ def main(argv: list[str] | None = None) -> int:
 
 def _run_command(argv: list[str] | None) -> int:
     from cluster.runtime.system import raise_open_file_limit
-    from masterless.cli.errors import INTERRUPTED, OptionError
+    from masterless.cli.errors import EXIT_FAILURE, INTERRUPTED, OptionError
     from masterless.cli.failures import report_failure
     from masterless.cli.interrupts import exit_on_interrupt, raise_on_interrupt
     from masterless.cli.parser import UsageError, report_usage_error
@@ -375,8 +375,11 @@ def _run_command(argv: list[str] | None) -> int:
         misplaced = misplaced_address_error(typed, create_parser)
         return misplaced or missing_address_error(typed, create_parser)
 
+    error_status = EXIT_FAILURE
     try:
         args = parser(arguments, prog).parse_args(arguments, explain=explain_usage_error)
+        if "error_status" in args:
+            error_status = args.error_status(args)
         raise_on_interrupt()
         try:
             return run_with_tunnel(args.run, args)
@@ -386,7 +389,7 @@ def _run_command(argv: list[str] | None) -> int:
         return INTERRUPTED
     except Exception as error:
         exit_on_interrupt()  # Avoid a traceback if Ctrl-C interrupts the error message.
-        return report_failure(error, prog)
+        return report_failure(error, prog, error_status)
     finally:
         exit_on_interrupt()
 

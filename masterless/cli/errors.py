@@ -16,9 +16,11 @@ EXIT_FAILURE: Final = 1
 """Exit status when a command fails or finds the cluster unhealthy."""
 EXIT_USAGE: Final = 2
 EXIT_UNREACHABLE: Final = 3
-"""Exit status when no node responds at the given address."""
+"""Exit status when no node responds at the given address, or an error leaves a check without a result."""
 EXIT_UNVERIFIED: Final = 4
-"""Exit status when a check finds no problem, but lacks some of the evidence that it needs."""
+"""Exit status when a result lacks some of its evidence, or a change might have been applied."""
+EXIT_SIBLINGS: Final = 5
+"""Exit status when `kv get` finds several concurrent values."""
 INTERRUPTED: Final = 130
 
 
@@ -35,7 +37,7 @@ CommandErrorKind = Literal[
 - hangs: the server accepted the connection but didn't respond in time.
 - no-node: the server is not a masterless node.
 - tls: the server's certificate was rejected.
-- outcome-unknown: a change was sent, and no response arrived.
+- outcome-unknown: a change was sent, and might have been applied.
 - gossip-port: the address is a node's gossip address instead of its HTTP address.
 - route-failed: the route of `--via` doesn't work, so the state of the nodes is unknown.
 - no-answer: no node responded, for any other reason.

@@ -13,14 +13,18 @@ from masterless.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandErro
 from masterless.cli.output import redirect_to_devnull, warn
 
 
-def report_failure(error: Exception, prog: str) -> ExitStatus:
-    """Print an expected error, and return the exit status. Any other error is raised again."""
+def report_failure(
+    error: Exception, prog: str, error_status: ExitStatus = EXIT_FAILURE
+) -> ExitStatus:
+    """Print an error, and return the exit status. `error_status` replaces status 1, which is a result
+    for some commands. If status 1 is free, an unexpected error is raised again.
+    """
     shortage = find_exhaustion(error)
     if isinstance(error, CommandError):
         warn(f"{prog}: {error}")
         if shortage is not None:
             warn(ADVICE[shortage.kind])
-        return error.code
+        return error_status if error.code == EXIT_FAILURE else error.code
     if isinstance(error, EngineError):
         # A credential file can become invalid after the command's first poll has read it.
         warn(f"{prog}: {error}")
@@ -35,13 +39,15 @@ def report_failure(error: Exception, prog: str) -> ExitStatus:
     elif isinstance(error, OSError):
         path = f"{error.filename}: " if error.filename else ""
         warn(f"{prog}: I/O error: {path}{error.strerror or error}.")
-    else:
+    elif error_status == EXIT_FAILURE:
         raise error
+    else:
+        sys.excepthook(type(error), error, error.__traceback__)
     try:
         sys.stdout.flush()
     except OSError:
         redirect_to_devnull(sys.stdout)  # Python would report the same error again at exit.
-    return EXIT_FAILURE
+    return error_status
 
 
 def _has_reader_left() -> bool:

@@ -15,6 +15,7 @@ from masterless.cli.errors import (
     EXIT_FAILURE,
     EXIT_OK,
     EXIT_UNREACHABLE,
+    EXIT_UNVERIFIED,
     EXIT_USAGE,
     CommandError,
     CommandErrorKind,
@@ -112,11 +113,14 @@ def send_request(
 
 def to_command_error(address: str, error: ClientError) -> CommandError:
     """Convert a client error into a `CommandError` with a message, an exit status and the cause."""
+    from cluster.client.errors import OutcomeUnknownError
     from cluster.client.network.failure_causes import failure_of_client_error
 
     failure = failure_of_client_error(address, error)
     result = _describe_client_error(address, error, failure)
     result.failure = failure
+    if isinstance(error, OutcomeUnknownError) and not isinstance(result, NotANodeError):
+        result.code, result.kind = EXIT_UNVERIFIED, "outcome-unknown"
     return result
 
 
@@ -136,11 +140,7 @@ def _describe_client_error(
     if error.kind == "protocol":
         return NotANodeError(address, error.status)
     if error.kind == "unavailable" and not error.code:  # The response is a proxy's own.
-        is_unknown = isinstance(error, OutcomeUnknownError)
-        message = f"{error}. {direct_step(failure)}"
-        return CommandError(
-            message, EXIT_UNREACHABLE, "outcome-unknown" if is_unknown else "no-answer"
-        )
+        return CommandError(f"{error}. {direct_step(failure)}", EXIT_UNREACHABLE)
     message = f"request to {address} failed ({error.code}): {error.detail}"
     if failure.kind == "token-rejected":  # A wrong token has the code "no token" too.
         message = f"request to {address} failed: {error.detail}"
@@ -172,7 +172,7 @@ def _no_response_error(
     failure = error.failure
     if outcome_unknown:
         message = f"no response from {address} ({error.reason}). The request was sent and might still take effect."
-        return NoAnswerError(message, api_failure(failure), "outcome-unknown")
+        return NoAnswerError(message, api_failure(failure))
     kind = _ERROR_KIND_OF_FAILURE.get(failure.kind, "no-answer")
     if isinstance(error.cause, SSLCertVerificationError):
         kind = "tls"

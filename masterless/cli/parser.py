@@ -19,7 +19,7 @@ from typing import Any, Final, NamedTuple, Never
 from cluster.observe.polling.registry import contains_secret, describe_secret_in_address
 from cluster.util.errors import ExitStatus
 from cluster.util.option_parser import OptionParser
-from masterless.cli.errors import EXIT_USAGE
+from masterless.cli.errors import EXIT_FAILURE, EXIT_UNREACHABLE, EXIT_USAGE
 from masterless.cli.output import warn
 
 CommandHandler = Callable[[argparse.Namespace], int]
@@ -161,6 +161,16 @@ class Parser(OptionParser):
         """
         actions = (self._option_string_actions[option] for option in options)
         self._limits += tuple(_OptionLimit(action, applies, condition) for action in actions)
+
+    def reserve_failure_status(
+        self,
+        applies: Callable[[argparse.Namespace], object] = lambda _: True,
+        error_status: ExitStatus = EXIT_UNREACHABLE,
+    ) -> None:
+        """Declare that exit status 1 is a result, such as a missing key, if `applies` is true for the
+        parsed arguments. An error that would exit with 1 then exits with `error_status`.
+        """
+        self.set_defaults(error_status=lambda args: error_status if applies(args) else EXIT_FAILURE)
 
     def _ignored_option_warnings(self, parsed: argparse.Namespace) -> list[str]:
         """Return a warning for each given option that has no effect. Report a usage error if such an

@@ -104,6 +104,7 @@ def render() -> str:
         errors.EXIT_USAGE,
         errors.EXIT_UNREACHABLE,
         errors.EXIT_UNVERIFIED,
+        errors.EXIT_SIBLINGS,
         errors.INTERRUPTED,
     )
     return page(

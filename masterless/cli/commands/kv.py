@@ -25,6 +25,8 @@ from masterless.cli.default_address import DEFAULT_ADDRESS_HELP, default_to_own_
 from masterless.cli.errors import (
     EXIT_FAILURE,
     EXIT_OK,
+    EXIT_SIBLINGS,
+    EXIT_UNVERIFIED,
     EXIT_USAGE,
     CommandError,
     NotANodeError,
@@ -52,10 +54,14 @@ UPDATE_EPILOG: Final = """\
 An argument that looks like an integer is stored as a number, and any other argument is stored as a string.
 To store digits as a string, include double quotes in the argument: --add '"5"'.
 """
+GET_EPILOG: Final = """\
+The exit status is 1 only if the key is proven to be missing. It is 3 if the read fails, 4 if the key wasn't found but
+unreachable nodes might have it, and 5 if the key has siblings.
+"""
 
 
 _SUBCOMMAND_HELP: Final = {
-    "get": "Print the value of a key, and exit with status 1 if the key is missing or has siblings",
+    "get": "Print the value of a key, and exit with status 1 if the key is missing",
     "put": "Write a value to a key",
     "delete": "Delete a key, and exit with status 1 if a value survives",
     "update": "Update a CRDT value, such as a counter, set or map",
@@ -94,6 +100,8 @@ def add_kv_command(commands: Commands) -> None:
             _add_crdt_update_options(sub)
         sub.set_defaults(run=kv_command, verb=verb)
         if verb == "get":
+            sub.epilog = GET_EPILOG
+            sub.reserve_failure_status()
             help_text = f"{ADDRESS_HELP} {DEFAULT_ADDRESS_HELP}"
             sub.add_argument("--at", type=parse_node_address, metavar="ADDRESS", help=help_text)
             default_to_own_cluster(sub, "at", lambda args: [args.key])
@@ -280,7 +288,7 @@ def kv_command(args: argparse.Namespace) -> ExitStatus:
 
 
 def _print_result(args: argparse.Namespace, result: KeyResult) -> ExitStatus:
-    from cluster.client.results import PROOF_HEADER, WriteResult
+    from cluster.client.results import PROOF_HEADER, ReadResult, WriteResult
 
     status, _, body = result.response
     response = KvResponse(
@@ -306,7 +314,9 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> ExitStatus:
         warn(f"{args.prog}: key {args.key!r} not found: {parse_json(body)['detail']}")
     if args.verb == "delete" and count_surviving_values(response):
         return EXIT_FAILURE
-    return EXIT_FAILURE if status in (300, 404) else EXIT_OK
+    if isinstance(result, ReadResult) and not result:
+        return EXIT_UNVERIFIED if result.out_of_reach else EXIT_FAILURE
+    return EXIT_SIBLINGS if status == 300 else EXIT_OK
 
 
 def _print_value_and_notes(value: bytes, notes: list[str]) -> None:

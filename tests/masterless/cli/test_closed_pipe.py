@@ -56,7 +56,7 @@ def test_get_of_a_missing_key_exits_with_1_with_a_closed_pipe(
 ) -> None:
     answer = (
         404,
-        {"X-Masterless-Proof": "2 of 3"},
+        {"X-Masterless-Proof": '{"replicas": ["n1", "n2"]}'},
         b'{"error": "absent", "detail": "never written"}',
     )
     monkeypatch.setattr(Transport, "send", lambda *_: HttpReply(*answer))

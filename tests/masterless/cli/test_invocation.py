@@ -214,7 +214,7 @@ def test_write_without_a_response_has_an_unknown_outcome() -> None:
     def error_message(method: str, at: str) -> str:
         with pytest.raises(CommandError) as refused:
             send_request(at, method, "/kv/k", b"v", timeout_s=0.1)
-        assert refused.value.code == 3
+        assert refused.value.code == (4 if refused.value.kind == "outcome-unknown" else 3)
         assert at in str(refused.value)
         return refused.value.kind
 

@@ -243,5 +243,5 @@ def test_kv_get_names_the_unreachable_nodes_of_a_404(capsys):
     world.run(world.now + 3 * SECOND)
     with commands_in(world):
         exit_status = masterless.main(["kv", "get", "cat", "--at", world.host("n1").http_address])
-    assert exit_status == 1
+    assert exit_status == 4
     assert "unreachable member: n6 n7" in capsys.readouterr().err

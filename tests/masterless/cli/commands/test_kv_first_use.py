@@ -109,8 +109,8 @@ def test_put_replaces_by_default_and_get_fails_for_siblings(cluster: Simulation,
 
     assert run("kv", "put", "colour", "green", "--no-replace", "--at", AT).status == 0
     assert set(cluster.client().get("colour").values) == {b"blue", b"green"}
-    assert run("kv", "get", "colour", "--at", AT).status == 1
-    assert run("kv", "get", "colour", "--json", "--at", AT).status == 1
+    assert run("kv", "get", "colour", "--at", AT).status == 5
+    assert run("kv", "get", "colour", "--json", "--at", AT).status == 5
 
 
 @pytest.mark.usefixtures("cluster")
