@@ -170,7 +170,11 @@ class Parser(OptionParser):
         """Declare that exit status 1 is a result, such as a missing key, if `applies` is true for the
         parsed arguments. An error that would exit with 1 then exits with `error_status`.
         """
-        self.set_defaults(error_status=lambda args: error_status if applies(args) else EXIT_FAILURE)
+
+        def choose_error_status(args: argparse.Namespace) -> ExitStatus:
+            return error_status if applies(args) else EXIT_FAILURE
+
+        self.set_defaults(error_status=choose_error_status)
 
     def _ignored_option_warnings(self, parsed: argparse.Namespace) -> list[str]:
         """Return a warning for each given option that has no effect. Report a usage error if such an
