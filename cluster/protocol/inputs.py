@@ -53,6 +53,8 @@ class Booted(Struct, frozen=True):
     """Whether the node advertises another gossip address than the one that it has bound."""
     unresolved_seeds: tuple[str, ...] = ()
     """The seeds whose host names have no address, such as those of stopped containers."""
+    is_original: bool = False
+    """Whether the disk is known not to be a file copy. A snapshot of a volume looks like an original."""
 
     def has_other_seeds(self, own_address: Address) -> bool:
         """Return whether the seeds might include another node than the one at this address."""

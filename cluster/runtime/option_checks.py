@@ -95,11 +95,11 @@ def _build_architecture(options: NodeOptions) -> ArchitectureConfig:
         raise InvalidOptionsError(
             "--founders lists the same node more than once.", kind="duplicate-founder"
         )
-    if options.restored and kind != "majority":
+    if options.restored and kind not in ("masterless", "majority"):
         raise InvalidOptionsError(
-            "--restored requires --architecture majority. Omit it if you are restoring all nodes from "
-            "one backup. Don't restore a single node: if the other nodes have its data, start it "
-            "with an empty --data.",
+            "--restored requires --architecture masterless or majority. Omit it if you are restoring "
+            "all nodes from one backup. Don't restore a single node: if the other nodes have its "
+            "data, start it with an empty --data.",
             kind="restored-without-majority",
         )
     if options.queue < 0:

@@ -96,6 +96,8 @@ class Disk:
         """
         self._uncounted_commits = 0
         """Number of the running process's batches that count only after its admission."""
+        self.is_original = True
+        """Whether the disk passes for an original. A file copy does only after its first commit."""
         self.full = False
         self.sync_us: tuple[int, int] = SYNC_US
         self.durable = DiskTables()
@@ -139,8 +141,11 @@ class Disk:
         self._corrupt.clear()
 
     def backup(self) -> Disk:
-        """Return a copy of the durable state, like a file system snapshot."""
+        """Return a copy of the durable state, as `cp` would make it. To imitate a snapshot of a volume,
+        set the copy's `is_original`.
+        """
         copy = Disk()
+        copy.is_original = False
         copy.epoch, copy.commits = self.epoch, self.commits
         copy.durable = copy._visible = self.durable.copy()
         copy._corrupt = set(self._corrupt)
@@ -215,6 +220,7 @@ class Disk:
 
     def _make_durable(self, persist: Persist) -> None:
         self._uncounted_commits += bool(persist.writes)
+        self.is_original |= bool(persist.writes)
         if persist.is_counted:
             self.commits += self._uncounted_commits
             self._uncounted_commits = 0

@@ -12,8 +12,12 @@ for as long as a loss awaits that member's data.
 keys and respond to reads without the writes that it lacks. Every node reports its commit count in
 probes, push/pulls and the messages of `majority`. A push/pull response contains the highest count
 that the requester reported before its current boot. If that count exceeds the one with which the
-requester booted, its disk is an older copy. Peers keep the counts only in memory, so that a whole
-cluster can be restored from backups that were taken at different times.
+requester booted, its disk is an older copy.
+
+Once a key's tombstones are gone, only these counts show that a disk is from before the delete. A node
+therefore stores them with each removal of tombstones. A backup that was taken node by node has such
+counts too, and they would reject its earlier copies. A node therefore loads the counts only if its own
+directory is known to be an original, and otherwise erases them.
 
 A process commits before any peer has admitted it, for example its election state, or the writes of
 its clients while it is isolated. Repeated starts would let a rejected copy overtake its original, so
@@ -31,12 +35,19 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import Final
 
+import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.protocol.effects import PutMeta, Records
+from cluster.protocol.inputs import Booted
+from cluster.protocol.outbox import Outbox
+from cluster.util.undecodable import decode_or_none
 from cluster.values.members import Claim, MemberState, NodeId
 
 AllRecovered = bool
+_SAVED_COUNTS_KEY: Final = "commit-counts"
+"""Metadata key of the stored commit counts of the members."""
 DISKS_MAX: Final = 4_096
 """Maximum number of members whose commit counts are tracked. At the limit, all counts are
 discarded.
@@ -112,7 +123,7 @@ class ReplacedDisks:
         return replace(claim, disk=previous_disk)
 
 
-class _ReportedCommits(Struct, gc=False):
+class _ReportedCommits(Struct, gc=False, array_like=True):
     """The commit counts that one disk has reported."""
 
     disk: int
@@ -126,12 +137,13 @@ class _ReportedCommits(Struct, gc=False):
 class DiskCommitCounts:
     """The commit count of this node's disk, and the counts that other members have reported."""
 
-    def __init__(self) -> None:
+    def __init__(self, out: Outbox) -> None:
+        self._out = out
         self.commits = 0
         """The current count of this node's disk, or 0 if the driver doesn't count."""
         self.commits_at_boot = 0
         self.restored = False
-        """Whether this disk is known to come from a backup, as in `Booted.restored`."""
+        """Whether this is a `majority` node whose disk is known to come from a backup."""
         self.may_be_older_copy = False
         """Whether this disk has been used before under its current identity."""
         self.checked_by: set[NodeId] = set()
@@ -139,6 +151,28 @@ class DiskCommitCounts:
         self.request_check: Callable[[NodeId], None] = lambda _name: None
         """Callback that sends a push/pull to a peer."""
         self._reported: dict[NodeId, _ReportedCommits] = {}
+
+    def boot(self, event: Booted, records: Records) -> None:
+        """Take this disk's count from the driver, and load or erase the stored counts of the members."""
+        config = self._out.config
+        self.commits = self.commits_at_boot = event.commits
+        self.restored = event.restored and config.architecture.kind == "majority"
+        saved = records.meta(_SAVED_COUNTS_KEY)
+        if not saved:
+            return
+        # Without other replicas, a backup is the only repair of one node's lost disk.
+        has_replicas = config.architecture.kind == "masterless" and config.ring.replicas > 1
+        if has_replicas and event.is_original and not event.restored:
+            self._reported = decode_or_none(saved, dict[NodeId, _ReportedCommits]) or {}
+        else:
+            self._save()  # The next start counts as that of an original.
+
+    def to_disk_write(self) -> PutMeta:
+        """Return a disk write that stores the counts of the members."""
+        return PutMeta(_SAVED_COUNTS_KEY, msgspec.msgpack.encode(self._reported))
+
+    def _save(self) -> None:
+        self._out.persist_or_repeat((self.to_disk_write(),), self._save)
 
     def highest_commit_count(self, claim: Claim) -> int:
         """Return the highest commit count that this member's disk has reported, or 0."""

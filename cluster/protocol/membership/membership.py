@@ -115,7 +115,7 @@ class Membership:
         self.restarts = RestartCounter()
         self.links = LinkEvidence()
         self.replaced = ReplacedDisks()
-        self.disks = DiskCommitCounts()
+        self.disks = DiskCommitCounts(out)
         self.moves = MovedMembers(out, self.claims, self.suspicions)
         self.founders = FoundingVoters(out)
         self.other_clusters = OtherClusters(out, self.roster)
@@ -503,8 +503,11 @@ class Membership:
             f"Unless {self.me} is running on another machine, start it with its most recent data "
             "directory, or with an empty one if other nodes have its data"
         )
-        if self.founders.names:
+        architecture = self._out.config.architecture.kind
+        if architecture == "majority":
             advice += ", or add --restored"
+        elif architecture == "masterless":
+            advice += ". If you have restored all nodes from snapshots, stop all, and add --restored to each"
         original = next((claim for claim in view if claim.name == self.me), None)
         if original is not None:
             is_elsewhere = original.gossip != self.own_claim.gossip and original.state is ALIVE

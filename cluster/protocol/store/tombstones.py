@@ -16,6 +16,9 @@ the round, and `ReapingWaited` names that member. When all members have confirme
 older value, and `ReapedKeys` filters any write that is still in flight. Each member then deletes
 the record, unless the record has changed since the confirmation.
 
+A backup can still have an older value. Each confirmation therefore has the member's commit count, which
+the nodes store in place of the tombstones (`cluster.protocol.membership.disks`).
+
 If a commit message is lost, a member keeps its tombstone and proposes it again. The first owner
 proposes after one grace period, the second owner after two, and non-owners last. Rounds may
 overlap, because each round is safe on its own. A member that has an older version receives the
@@ -341,6 +344,8 @@ class Reaper:
         if round_ is None or round_.number != response.number or sender not in round_.waiting:
             return
         round_.waiting.remove(sender)
+        if sender != self._out.name:
+            self._members.record_disk_commit_count(sender, response.commits)
         round_.agreed &= set(response.agreed)
         for index in response.mismatched:
             if sender != self._out.name and 0 <= index < len(round_.rows):
@@ -358,7 +363,7 @@ class Reaper:
 
     def _commit_removal(self, round_: _ReapRound) -> None:
         rows = tuple(round_.rows[index] for index in sorted(round_.agreed))
-        commit = ReapCommit(round_.partition, rows)
+        commit = ReapCommit(round_.partition, rows, self._members.disks.commits)
         for name in self._members_with_data():
             if name != self._out.name:
                 self._members.send(name, commit)
@@ -406,7 +411,7 @@ class Reaper:
         if proposer == self._out.name:
             self.on_removal_vote(response, proposer)
         else:
-            self._members.send(proposer, response)
+            self._members.send(proposer, replace(response, commits=self._members.disks.commits))
 
     def on_removal_commit(self, commit: ReapCommit, sender: NodeId) -> None:
         """Handle the notice that every member has agreed to remove a batch of tombstones, by
@@ -414,6 +419,7 @@ class Reaper:
         """
         is_valid = commit.partition < self._placement.ring.partitions
         if is_valid and sender in self._members.claims and len(commit.rows) <= self._config.batch:
+            self._members.record_disk_commit_count(sender, commit.commits)
             self.delete_records(commit)
 
     def delete_records(self, commit: ReapCommit) -> None:
@@ -430,7 +436,7 @@ class Reaper:
             if reaped and unchanged and not self._hints.has_hint(commit.partition, key):
                 writes.append(DropRecord(commit.partition, key))
         if writes:
-            self._out.persist(tuple(writes))
+            self._out.persist((*writes, self._members.disks.to_disk_write()))
 
 
 def member_may_have_data(claim: Claim) -> bool:

@@ -1,4 +1,4 @@
-"""The stamp by which a `majority` voter notices that its data directory is a file copy.
+"""The stamp by which a node notices that its data directory is a file copy.
 
 The stamp is a small file that each start replaces. It records three values:
 
@@ -12,16 +12,18 @@ numbers and change times don't. Inode numbers are reused, and FAT, FUSE and over
 file. Few file systems report an inode generation without also reporting a birth time.
 
 A missing or unreadable value is no evidence. A snapshot of a volume preserves all three values, so
-it still needs `--restored`. Earlier releases ignore the stamp, and leave it valid.
+it still needs `--restored`. A node that keeps no stamp leaves an existing one valid.
 
-The stamp of a copy is replaced only after the start's first commit, in which the voter gives up its
-vote. After an earlier crash, the next start therefore finds the same evidence.
+The stamp of a copy is replaced only after the start's first commit, in which a `majority` voter gives
+up its vote, and a `masterless` node erases the commit counts of its peers. After an earlier crash, the
+next start therefore finds the same evidence.
 """
 
 from __future__ import annotations
 
 from contextlib import suppress
 from pathlib import Path
+from typing import Literal
 
 import msgspec
 from msgspec import Struct
@@ -32,6 +34,8 @@ from cluster.runtime.system import birth_time_ns
 from cluster.util.input_limits import METADATA_FILE_BYTES_MAX, read_file
 from cluster.util.undecodable import UNDECODABLE
 
+Provenance = Literal["original", "copy", "unknown"]
+
 
 class _Stamp(Struct, frozen=True):
     data_birth_ns: int | None
@@ -39,25 +43,29 @@ class _Stamp(Struct, frozen=True):
     transaction: int
 
 
-def is_file_copy(path: Path, transaction: int) -> bool:
-    """Return whether the stamp shows that a directory is a copy. `transaction` is the number of the
-    latest commit in its data file.
+def read_provenance(path: Path, transaction: int) -> Provenance:
+    """Return what the stamp shows about a directory. `transaction` is the number of the latest commit
+    in its data file.
     """
     try:
         data = read_file(path / STAMP_FILE, METADATA_FILE_BYTES_MAX)
         stamp = msgspec.json.decode(data, type=_Stamp)
     except (OSError, *UNDECODABLE):
-        return False
-    return (
-        transaction < stamp.transaction
-        or _has_other_birth_time(path / DATA_FILE, stamp.data_birth_ns)
-        or _has_other_birth_time(path / STAMP_FILE, stamp.stamp_birth_ns)
+        return "unknown"
+    by_birth_times = (
+        _compare_birth_time(path / DATA_FILE, stamp.data_birth_ns),
+        _compare_birth_time(path / STAMP_FILE, stamp.stamp_birth_ns),
     )
+    if transaction < stamp.transaction or "copy" in by_birth_times:
+        return "copy"
+    return "unknown" if "unknown" in by_birth_times else "original"
 
 
-def _has_other_birth_time(file: Path, recorded_ns: int | None) -> bool:
+def _compare_birth_time(file: Path, recorded_ns: int | None) -> Provenance:
     actual_ns = birth_time_ns(file)
-    return recorded_ns is not None and actual_ns is not None and actual_ns != recorded_ns
+    if recorded_ns is None or actual_ns is None:
+        return "unknown"
+    return "original" if actual_ns == recorded_ns else "copy"
 
 
 def write_stamp(path: Path, transaction: int) -> None:

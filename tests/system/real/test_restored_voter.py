@@ -114,8 +114,9 @@ def test_copy_has_no_vote_until_it_has_caught_up(voters: Voters, tmp_path: Path)
 
 @pytest.mark.slow
 @pytest.mark.smoke
-def test_restored_requires_the_majority_architecture(tmp_path: Path) -> None:
+def test_restored_is_rejected_where_it_has_no_effect(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "cluster", "--json-errors", "--restored", "--name", "n1"]
+    command += ["--architecture", "single", "--founders", "n1"]
     result = subprocess.run(
         [*command, "--data", str(tmp_path)], cwd=ROOT, capture_output=True, timeout=30, check=False
     )

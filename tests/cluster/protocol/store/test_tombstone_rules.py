@@ -240,3 +240,27 @@ def test_confirmation_of_a_failed_round_does_not_erase_the_close_of_a_room():
     assert node.stored() == EMPTY
     node.store(version(1, b"a checkpoint of an instance that has missed the close", "other"))
     assert closed.siblings[0] in node.stored().siblings
+
+
+def stored_commit_counts(node: ScriptedNode) -> list[int]:
+    """Restart a node from its original disk, and return the counts that it knows of B and C."""
+    node.restart(is_original=True)
+    return [node.members.disks.highest_commit_count(node.members.claims[n]) for n in (B, C)]
+
+
+def test_proposer_stores_the_commit_counts_of_the_confirmations():
+    node = with_tombstones()
+    node.members.disks.commits = 30
+    number = propose(node).number
+    node.receive(B, ReapAnswer(number, (0,), (), commits=10))
+    node.receive(C, ReapAnswer(number, (0,), (), commits=20))
+    assert node.expect(ReapCommit, B, C).commits == 30
+    assert stored_commit_counts(node) == [10, 20]
+
+
+def test_member_reports_its_commit_count_and_stores_that_of_the_proposer():
+    node = with_tombstones()
+    node.members.disks.commits = 30
+    assert vote(node).commits == 30
+    node.receive(B, ReapCommit(0, ROWS, commits=10))
+    assert stored_commit_counts(node) == [10, 0]
