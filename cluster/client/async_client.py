@@ -119,13 +119,22 @@ class AsyncClient:
         context: str | None = None,
         if_unchanged: bool = False,
         if_absent: bool = False,
+        replace: bool = False,
         content_type: str | None = None,
         w: int | None = None,
     ) -> WriteResult:
         """Write a value to `w` replicas (default: the cluster's write quorum). See `Client.put`."""
         return await self._run(
             operations.put(
-                self._nodes, key, value, context, if_unchanged, if_absent, content_type, w
+                self._nodes,
+                key,
+                value,
+                context=context,
+                if_unchanged=if_unchanged,
+                if_absent=if_absent,
+                replace=replace,
+                content_type=content_type,
+                w=w,
             )
         )
 

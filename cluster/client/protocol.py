@@ -10,6 +10,8 @@ from cluster.values.observer.request_failures import RequestFailure
 
 GOSSIP_PORT: Final = "gossip port"
 """The error code for a request that was sent to a node's gossip address instead of its HTTP address."""
+DOES_NOT_FIT: Final = "does not fit"
+"""The error code for a write that doesn't match the type of the key's value."""
 REQUIRES_TLS: Final = "requires TLS"
 """The reason why an unencrypted request to a node with TLS fails. Facts store it, so it never changes."""
 
@@ -17,6 +19,10 @@ WRITE_ID_HEADER: Final = "X-Masterless-Write-Id"
 """The header with the identifier that all attempts of a write share."""
 REPEAT_HEADER: Final = "X-Masterless-Repeat"
 """The header that marks a repeated write. It has the milliseconds since the first attempt."""
+REPLACEABLE_HEADER: Final = "X-Masterless-Replaceable"
+"""The header that lets a master apply a write although its context is outdated."""
+Replaceable = Literal["any", "untyped"]
+"""The newer values that such a write may replace."""
 
 
 class Request(NamedTuple):

@@ -120,21 +120,33 @@ class Client:
         context: str | None = None,
         if_unchanged: bool = False,
         if_absent: bool = False,
+        replace: bool = False,
         content_type: str | None = None,
         w: int | None = None,
     ) -> WriteResult:
         """Write a value to `w` replicas (default: the cluster's write quorum).
 
-        Without `context`, the client reads the key first and replaces the values that it finds. With
-        the `context` of an earlier result, the write replaces only the values of that result, and
-        values written since then remain as siblings.
+        Without `context`, the client reads the key first and replaces the values that it finds. It
+        raises RequestError for a typed value, such as a counter, unless `replace` is true.
+
+        With the `context` of an earlier result, the write replaces only the values of that result.
+        Values written since then remain as siblings. The architectures failover and majority have no
+        siblings, so the write then raises RequestError with the kind "condition-failed".
 
         `if_unchanged` (with `context`) and `if_absent` make the write conditional. They require a
         cluster with the majority architecture.
         """
         return self._run(
             operations.put(
-                self._nodes, key, value, context, if_unchanged, if_absent, content_type, w
+                self._nodes,
+                key,
+                value,
+                context=context,
+                if_unchanged=if_unchanged,
+                if_absent=if_absent,
+                replace=replace,
+                content_type=content_type,
+                w=w,
             )
         )
 

@@ -23,21 +23,10 @@ class TracingClient(AsyncClient):
     """Only one HTTP method is traced, so that the read before a write doesn't appear as an operation."""
 
     async def read_and_put(
-        self, key: str, value: str, *, r: int | None, w: int | None
+        self, key: str, value: str, *, replace: bool, r: int | None, w: int | None
     ) -> WriteResult:
         """Write a value as `put` does, but read the values that it replaces from `r` replicas."""
-        write = operations.put(
-            self._nodes,
-            key,
-            value,
-            context=None,
-            if_unchanged=False,
-            if_absent=False,
-            content_type=None,
-            w=w,
-            r=r,
-        )
-        return await self._run(write)
+        return await self._run(operations.put(self._nodes, key, value, replace=replace, w=w, r=r))
 
     async def _run(self, operation: Operation[T]) -> T:
         transport = self._get_transport()

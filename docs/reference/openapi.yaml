@@ -187,9 +187,22 @@ paths:
         in: header
         required: false
         description: The causal context from an earlier read. The request replaces only the values that this context
-          covers. The node rejects a context with more than 4,096 entries, or with a name of more than 128 characters.
+          covers. Under `failover` and `majority`, it returns 412 if the key has been written since that read. An
+          empty value or `gA==` states that the key had no value. The node rejects a context with more than 4,096
+          entries, or with a name of more than 128 characters.
         schema:
           type: string
+      - name: X-Masterless-Replaceable
+        in: header
+        required: false
+        description: Makes a `failover` or `majority` master apply the request even if its context is outdated.
+          With `untyped`, a `PUT` returns 409 instead of replacing a CRDT value. The other architectures ignore
+          this header.
+        schema:
+          type: string
+          enum:
+          - any
+          - untyped
       - name: If-Match
         in: header
         required: false
@@ -319,10 +332,10 @@ paths:
       operationId: deleteKey
       summary: Delete a key.
       description: Without a context, the node reads the key and deletes the values that it finds. With a context,
-        the request deletes the values that the context covers, or the current value in `failover` and `majority`.
-        An empty context deletes nothing, and so does a write ID without a context or a condition. Unless you send
-        the context of a read, the node returns 503 if the key might exist on unreachable nodes or in a lost partition,
-        even if a read would return 404.
+        the request deletes the values that the context covers. An empty context deletes nothing. A request that
+        has a write ID, but neither the context header nor a condition, returns 400 if the key has a value. Unless
+        you send the context of a read, the node returns 503 if the key might exist on unreachable nodes or in a
+        lost partition, even if a read would return 404.
       security:
       - token:
         - write
@@ -355,9 +368,22 @@ paths:
         in: header
         required: false
         description: The causal context from an earlier read. The request replaces only the values that this context
-          covers. The node rejects a context with more than 4,096 entries, or with a name of more than 128 characters.
+          covers. Under `failover` and `majority`, it returns 412 if the key has been written since that read. An
+          empty value or `gA==` states that the key had no value. The node rejects a context with more than 4,096
+          entries, or with a name of more than 128 characters.
         schema:
           type: string
+      - name: X-Masterless-Replaceable
+        in: header
+        required: false
+        description: Makes a `failover` or `majority` master apply the request even if its context is outdated.
+          With `untyped`, a `PUT` returns 409 instead of replacing a CRDT value. The other architectures ignore
+          this header.
+        schema:
+          type: string
+          enum:
+          - any
+          - untyped
       - name: If-Match
         in: header
         required: false
@@ -1580,6 +1606,11 @@ components:
         content_type:
           type: string
           description: The media type of the value.
+        type:
+          type:
+          - string
+          - 'null'
+          description: The CRDT type of the value, or null for any other value.
         deleted:
           type: boolean
           description: Whether the sibling is a deletion.
@@ -1592,6 +1623,7 @@ components:
       required:
       - value
       - content_type
+      - type
       - deleted
       - replica
       - written_at
@@ -2180,7 +2212,8 @@ x-error-codes:
   bad behaviour: The `behaviour` parameter is not a valid name for a room type.
   bad fault: The parameters of the fault are invalid.
   bad flow: The pipeline definition is invalid.
-  bad header: A request header is malformed or unsupported. An unsupported `Content-Encoding` has the status 415.
+  bad header: A request header is malformed, unsupported or missing. An unsupported `Content-Encoding` has the status
+    415.
   bad keep: The `keep` parameter has an invalid value.
   bad key: The key contains invalid percent-encoding.
   bad message: The request to close a room has a body.
@@ -2195,7 +2228,8 @@ x-error-codes:
   bad type: The `type` parameter is missing or names an unknown CRDT type.
   bad update: The request body is not a valid update for the CRDT type.
   body too long: The request body is larger than 1 MiB.
-  changed: The condition in `If-Match` or `If-None-Match` is false.
+  changed: The condition in `If-Match` or `If-None-Match` is false, or a `failover` or `majority` master has received
+    an outdated context.
   context too long: The causal context of the key has reached its maximum number of entries.
   crashed: The room's code failed while it handled the message, so the room's state is unchanged.
   damaged: The stored state of the room can't be decoded.

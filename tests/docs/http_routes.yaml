@@ -23,7 +23,8 @@ parameters:
   apart: {in: query, values: ["0", "1"], text: "The value 1 sends a separate network message for each subscriber, to demonstrate the cost of that approach. Such a message is not retained, and has the `number` 0."}
   since: {in: query, text: "The last fact that the client has received, in the form `EPOCH.SEQ`. The stream resumes after that fact."}
   ready: {in: query, values: ["1"], text: Makes the node return 503 while it is not ready to serve clients.}
-  X-Masterless-Context: {in: header, text: "The causal context from an earlier read. The request replaces only the values that this context covers. The node rejects a context with more than 4,096 entries, or with a name of more than 128 characters."}
+  X-Masterless-Context: {in: header, text: "The causal context from an earlier read. The request replaces only the values that this context covers. Under `failover` and `majority`, it returns 412 if the key has been written since that read. An empty value or `gA==` states that the key had no value. The node rejects a context with more than 4,096 entries, or with a name of more than 128 characters."}
+  X-Masterless-Replaceable: {in: header, values: [any, untyped], text: "Makes a `failover` or `majority` master apply the request even if its context is outdated. With `untyped`, a `PUT` returns 409 instead of replacing a CRDT value. The other architectures ignore this header."}
   X-Masterless-Trace: {in: header, values: ["0", "1"], text: "The value 1 requests a trace of the operation for the dashboard's Messages tab. A node traces up to 10 such requests per second. The value 0 excludes the operation from sampling."}
   X-Masterless-Write-Id: {in: header, text: "A unique identifier of up to 128 ASCII characters, without spaces. The cluster treats requests with the same identifier and content as attempts of one write."}
   X-Masterless-Repeat: {in: header, text: "The number of milliseconds since the first attempt. Send it with `X-Masterless-Write-Id` after an attempt whose outcome is unknown."}
@@ -64,7 +65,7 @@ operations:
     text: >-
       The write replaces the values that its context covers. Without a context, the new value becomes a sibling of
       any existing values, except in `failover` and `majority`, where it replaces them. Conditional writes require the `majority` architecture.
-    parameters: [key, w, pw, X-Masterless-Context, If-Match, If-None-Match, Content-Encoding, X-Masterless-Trace, X-Masterless-Write-Id, X-Masterless-Repeat]
+    parameters: [key, w, pw, X-Masterless-Context, X-Masterless-Replaceable, If-Match, If-None-Match, Content-Encoding, X-Masterless-Trace, X-Masterless-Write-Id, X-Masterless-Repeat]
     body: {text: "The request body is the value, which can be up to 1 MiB. The node stores its `Content-Type` with it, and rejects `Content-Range`.", media: "*/*"}
     responses: &write_responses
       200: &written
@@ -77,10 +78,10 @@ operations:
     id: deleteKey
     summary: Delete a key.
     text: >-
-      Without a context, the node reads the key and deletes the values that it finds. With a context, the request deletes the values that the context covers,
-      or the current value in `failover` and `majority`. An empty context deletes nothing, and so does a write ID without a context or a condition.
+      Without a context, the node reads the key and deletes the values that it finds. With a context, the request deletes the values that the context covers.
+      An empty context deletes nothing. A request that has a write ID, but neither the context header nor a condition, returns 400 if the key has a value.
       Unless you send the context of a read, the node returns 503 if the key might exist on unreachable nodes or in a lost partition, even if a read would return 404.
-    parameters: [key, w, pw, X-Masterless-Context, If-Match, If-None-Match, X-Masterless-Write-Id, X-Masterless-Repeat]
+    parameters: [key, w, pw, X-Masterless-Context, X-Masterless-Replaceable, If-Match, If-None-Match, X-Masterless-Write-Id, X-Masterless-Repeat]
     responses:
       200: {<<: *written, text: "A quorum of replicas has stored the deletion. If `siblings` is not 0, the key still has a value."}
     errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, changed, no conditions, no quorum, not known, quorum not reached, no master, leaving, rejoining, wrong options, unknown]
@@ -266,6 +267,7 @@ schemas:
   Sibling:
     value: [string|null, "The value in Base64, or null for a deletion."]
     content_type: [string, The media type of the value.]
+    type: [string|null, "The CRDT type of the value, or null for any other value."]
     deleted: [boolean, Whether the sibling is a deletion.]
     replica: [string, The replica that first accepted the write.]
     written_at: [integer, "The time of the write, in microseconds since the Unix epoch."]

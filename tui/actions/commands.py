@@ -86,6 +86,7 @@ class AddTimelineMark(Struct, frozen=True):
 class PutKey(Struct, frozen=True):
     key: str
     value: str
+    replaces_typed: bool = False
 
 
 class GetKey(Struct, frozen=True):
@@ -325,8 +326,14 @@ def _parse_key(text: str) -> str:
 
 def _parse_put_arguments(text: str) -> PutKey:
     """Split the argument of a write command into a key and a value. The key is one word or a quoted
-    string. The value is the rest of the line.
+    string. The value is the rest of the line. `--replace` can precede the key.
     """
+    option, _, rest = text.partition(" ")
+    replaces_typed = option == "--replace"
+    if replaces_typed:
+        text = rest.lstrip(" ")
+    if not text:
+        raise InvalidCommandError(":put needs a key and a value after --replace.")
     if quoted := _QUOTED.match(text):
         key, value = quoted[1], text[quoted.end() :]
     elif text[0] in "\"'":
@@ -335,7 +342,7 @@ def _parse_put_arguments(text: str) -> PutKey:
         key, _, value = text.partition(" ")
     if not value:
         raise InvalidCommandError(':put needs a value after the key. Use "" for an empty value.')
-    return PutKey(_parse_key(key), _unquote(value.strip(" ")))
+    return PutKey(_parse_key(key), _unquote(value.strip(" ")), replaces_typed)
 
 
 def parse_quorums(text: str) -> Quorums:

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Final
+
+from msgspec.structs import replace
+
 from cluster.facts.node import Outcome, RefusalCode
 from cluster.protocol.membership.membership import Membership
 from cluster.protocol.messages import (
@@ -14,9 +18,12 @@ from cluster.protocol.messages import (
 )
 from cluster.protocol.outbox import Outbox
 from cluster.protocol.records.versions import Versions, has_value
-from cluster.protocol.store.operations import OpenOperations, Operation
+from cluster.protocol.store.operations import DataRequest, OpenOperations, Operation
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import VotingState
+
+FAILOVER_CONDITIONS_PROTOCOL: Final = 17
+"""The first protocol whose `failover` master evaluates a condition. An older master returns 501."""
 
 
 class ForwardedRequests:
@@ -44,7 +51,18 @@ class ForwardedRequests:
             self.refuse(op, "no master", dead_reason or "no master is known")
             return
         op.relayed_to = master
-        self._operations.send(op, master, Relay(op.number, op.request))
+        self._operations.send(op, master, Relay(op.number, self._supported_by(master, op.request)))
+
+    def _supported_by(self, master: NodeId, request: DataRequest) -> DataRequest:
+        """Return a request in a form that the master accepts. Under `failover`, a condition comes only
+        from a context, which an older master ignores.
+        """
+        if isinstance(request, GetRequest) or self._out.config.architecture.kind != "failover":
+            return request
+        protocol = self._members.protocols.get(master)
+        if protocol is not None and protocol < FAILOVER_CONDITIONS_PROTOCOL:
+            return replace(request, condition=None)
+        return request
 
     def refuse(self, op: Operation, error: RefusalCode, reason: str) -> None:
         """Reject a client operation. The error tells the client that the operation was definitely

@@ -40,11 +40,16 @@ from cluster.protocol.messages import (
     PutRequest,
     ReadResponse,
     Refusal,
+    UpdateRequest,
     WriteResponse,
 )
 from cluster.protocol.outbox import Outbox
 from cluster.protocol.records.receipts import Receipt, ReceiptArchive, WriteId, issue_receipt
-from cluster.protocol.records.typed_records import UpdateRejection, apply_crdt_update
+from cluster.protocol.records.typed_records import (
+    UpdateRejection,
+    apply_crdt_update,
+    has_typed_value,
+)
 from cluster.protocol.records.versions import (
     EMPTY,
     Record,
@@ -55,7 +60,7 @@ from cluster.protocol.records.versions import (
 )
 from cluster.protocol.store.conditions import check_precondition, is_conditional
 from cluster.protocol.store.operations import OpenOperations, Operation, WriteRequest
-from cluster.protocol.store.replica import UNVERIFIABLE_REPEAT
+from cluster.protocol.store.replica import TYPED_VALUE_CONFLICT, UNVERIFIABLE_REPEAT
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.replicas import Context
 
@@ -164,6 +169,8 @@ def apply_write(
         return refusal
     match request:
         case PutRequest(_, value, content_type):
+            if request.keeps_typed and has_typed_value(stored):
+                return TYPED_VALUE_CONFLICT
             return make_stamped_record(stamp, value, content_type, now)
         case DeleteRequest():
             return make_stamped_record(stamp, None, "", now)
@@ -187,6 +194,13 @@ def _removes_unseen_value(request: WriteRequest, stored: Versions) -> bool:
     if not isinstance(request, DeleteRequest) or is_conditional(request):
         return False
     return has_value(stored) and with_original_version(stored).context != request.context
+
+
+def _is_refused_for_its_context(request: PutRequest | DeleteRequest, stored: Versions) -> bool:
+    """Return whether a conditional write has the context of another version than the stored one."""
+    if not request.context or not is_conditional(request):
+        return False
+    return with_original_version(stored).context != request.context
 
 
 def _deletion_note(stored: Versions) -> Context:
@@ -427,12 +441,17 @@ class MasterWrites:
         """Return the time since which another attempt of a write might have been applied, or None if
         the write can be treated as a first attempt.
 
-        A proxy repeats a request without its age. A delete of a value that its client hasn't seen
-        might be such a repeat, and its first attempt then followed the version in its context.
+        A proxy repeats a request without its age. A write with an outdated context might be such a
+        repeat, and its first attempt then followed the version in that context. The master must then
+        neither delete a later value, nor report that nothing was written.
         """
         if write_id.age_us:
             return write_id.first_attempt_at(self._out.now)
-        if not isinstance(request, DeleteRequest) or not _removes_unseen_value(request, stored):
+        if isinstance(request, UpdateRequest):
+            return None
+        if not (
+            _removes_unseen_value(request, stored) or _is_refused_for_its_context(request, stored)
+        ):
             return None
         for receipt in (*self._archive.receipts(request.key), *stored.receipts):
             if request.context == {receipt.actor: receipt.counter}:

@@ -17,6 +17,7 @@ from cluster.client.demo_key.writer import (
     WriterOrder,
     group_by_side,
 )
+from cluster.client.operations import context_headers
 from cluster.lab.demo import Demo
 from cluster.lab.lab_facts import LabError, OutcomeMessage
 from cluster.observe.sources.copy_poller import LOCAL_INTERVAL_S, REQUEST_TIMEOUT_S, read_local_copy
@@ -27,7 +28,7 @@ from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
 from cluster.runtime import clock
 from cluster.runtime.http_api.http_client import HttpApiClient, HttpApiError, key_url_path
-from cluster.runtime.http_api.routes_kv import CONTEXT, TRACE, encode_context_header
+from cluster.runtime.http_api.routes_kv import TRACE, encode_context_header
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.fault_actions import FaultAction, FaultRequest, requested_fault
 from cluster.values.members import Address, NodeId
@@ -223,8 +224,8 @@ class DemoSource:
         address = self._demo.http_addresses_by_node().get(write.node)
         if address is None:
             return
-        context = encode_context_header(write.context)
-        headers = {"Content-Type": CONTENT_TYPE, CONTEXT: context, TRACE: "1"}
+        headers = context_headers(encode_context_header(write.context), "untyped")
+        headers |= {"Content-Type": CONTENT_TYPE, TRACE: "1"}
         with suppress(HttpApiError):  # The Messages panel shows the outcome.
             async with HttpApiClient(address, timeout_s=WRITE_TIMEOUT_S) as client:
                 await client.send("PUT", key_url_path(write.key), body=write.value, headers=headers)

@@ -8,8 +8,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.client.errors import ClientError, OutcomeUnknownError, RequestError
+from cluster.client.protocol import DOES_NOT_FIT
 from cluster.client.results import KeyList
-from cluster.observe.view.key_operation import KeyOperation, format_stored_value
+from cluster.observe.view.key_operation import TYPED_VALUE_DETAIL, KeyOperation, format_stored_value
 from cluster.observe.view.model import ClusterView
 from cluster.util.text_files import SecretError
 from cluster.values.members import NodeId
@@ -62,7 +63,11 @@ class HttpKeyStore:
             async with client:
                 if operation.kind == "put":
                     result = await client.read_and_put(
-                        operation.key, operation.value, r=operation.r or None, w=operation.w or None
+                        operation.key,
+                        operation.value,
+                        replace=operation.replaces_typed,
+                        r=operation.r or None,
+                        w=operation.w or None,
                     )
                     finished = replace(
                         operation,
@@ -80,5 +85,7 @@ class HttpKeyStore:
             outcome = "unknown" if isinstance(error, OutcomeUnknownError) else "failed"
             unreachable = error.kind == "unreachable"
             detail = error.detail or (f"{node.name} did not respond" if unreachable else str(error))
+            if error.code == DOES_NOT_FIT:
+                detail = TYPED_VALUE_DETAIL
             return replace(operation, outcome=outcome, detail=detail)
         return replace(finished, replicas=tuple(map(NodeId, result.replicas)))

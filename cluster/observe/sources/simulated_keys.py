@@ -7,7 +7,12 @@ import json
 from msgspec.structs import replace
 
 from cluster.observe.view.key_inspection import KeyCopy
-from cluster.observe.view.key_operation import KeyOperation, KeyOutcome, format_stored_value
+from cluster.observe.view.key_operation import (
+    TYPED_VALUE_DETAIL,
+    KeyOperation,
+    KeyOutcome,
+    format_stored_value,
+)
 from cluster.protocol.messages import ReadResponse, Refusal, WriteResponse
 from cluster.protocol.records.typed_records import type_and_value
 from cluster.protocol.records.versions import Versions, live_siblings
@@ -20,7 +25,13 @@ def to_request(request_id: int, operation: KeyOperation) -> ManualRequest:
     """Return the request that performs a key operation in a simulation."""
     key, value = operation.key.encode(), operation.value.encode()
     request = ManualRequest(request_id, operation.kind, operation.node, key, value)
-    return replace(request, r=operation.r, w=operation.w, increments=operation.increments)
+    return replace(
+        request,
+        r=operation.r,
+        w=operation.w,
+        increments=operation.increments,
+        replaces_typed=operation.replaces_typed,
+    )
 
 
 def operation_from_result(result: RequestResult) -> KeyOperation:
@@ -29,7 +40,13 @@ def operation_from_result(result: RequestResult) -> KeyOperation:
     assert request is not None
     key, value = request.key.decode(), request.value.decode()
     operation = KeyOperation(request.kind, key, value, request.node, result.sent_at)
-    operation = replace(operation, r=request.r, w=request.w, increments=request.increments)
+    operation = replace(
+        operation,
+        r=request.r,
+        w=request.w,
+        increments=request.increments,
+        replaces_typed=request.replaces_typed,
+    )
     return with_result(operation, result)
 
 
@@ -49,6 +66,8 @@ def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOpe
         case None:
             outcome = "unknown" if result.write_sent else "failed"
             return replace(operation, outcome=outcome, detail=f"{operation.node} did not respond")
+        case Refusal(error="does not fit") if not operation.increments:
+            return replace(operation, outcome="failed", detail=TYPED_VALUE_DETAIL)
         case Refusal(detail=detail):
             return replace(operation, outcome="failed", detail=detail)
         case ReadResponse(versions, replicas):

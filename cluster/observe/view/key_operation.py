@@ -20,6 +20,8 @@ LABEL_CHARS_MAX: Final = 24
 """Characters of a key or a value that a notice shows."""
 VALUE_CHARS_MAX: Final = 200
 """Characters that are kept of each value that a read returns."""
+TYPED_VALUE_DETAIL: Final = "it has a typed value. To overwrite it, use :put --replace"
+"""The reason why a put of the dashboard doesn't replace a counter, a set or another typed value."""
 StaleCause = Literal[
     "sloppy-quorum", "rings-differ", "small-quorums", "other-master", "lost", "left-ring"
 ]
@@ -140,6 +142,8 @@ class KeyOperation(Struct, frozen=True):
     """The `StepState.serial` of the step that finished the operation, or None outside step mode."""
     missed_read_quorum: bool = False
     """Whether the read before a write failed, so that the write might have left older values."""
+    replaces_typed: bool = False
+    """Whether a put may replace a typed value, such as a counter."""
 
 
 class KeyStore(Protocol):

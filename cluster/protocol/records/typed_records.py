@@ -81,6 +81,11 @@ def is_reserved_type(content_type: str) -> bool:
     return content_type.strip().lower().startswith(PREFIX)
 
 
+def has_typed_value(versions: Versions) -> bool:
+    """Return whether any sibling of a key is a typed value."""
+    return any(is_reserved_type(sibling.content_type) for sibling in versions.siblings)
+
+
 def decode_crdt_state(sibling: Sibling) -> CrdtState | None:
     """Decode the CRDT state in a sibling. Return None if the sibling is a plain value or a
     tombstone.

@@ -33,6 +33,7 @@ from cluster.protocol.records.typed_records import (
     UpdateRejection,
     apply_crdt_update,
     elements_to_compact,
+    has_typed_value,
     is_reserved_type,
     type_and_value,
 )
@@ -173,7 +174,7 @@ _CONTEXT_TOO_LONG = Refusal(
     "not written: the key's causal context has reached its size limit; read the value and "
     "write it under another key",
 )
-_TYPED_VALUE_CONFLICT = Refusal(
+TYPED_VALUE_CONFLICT = Refusal(
     409,
     "does not fit",
     "not written: the key contains a typed value; use an update to change the value. To overwrite it, read the key and pass the returned context to put",
@@ -367,8 +368,7 @@ class Replica:
             case PutRequest(_, value, content_type, context):
                 context = without_invented_counters(context, current.context)
                 after = put(current, context, writer_id, value, content_type, now)
-                has_typed_sibling = any(is_reserved_type(s.content_type) for s in after.siblings)
-                return _TYPED_VALUE_CONFLICT if has_typed_sibling else after
+                return TYPED_VALUE_CONFLICT if has_typed_value(after) else after
             case DeleteRequest(_, context):
                 context = without_invented_counters(context, current.context)
                 return put(current, context, writer_id, None, request.tombstone_type, now)

@@ -118,11 +118,11 @@ def _client_operation(failover: Failover, request: Request) -> Operation[Any]:
     match request:
         case GetRequest(key):
             return operations.get(failover, key, None)
-        case PutRequest(key, value, content_type, context):
-            header = encode_context_header(context) if context else ""
-            return operations.put(failover, key, value, header, False, False, content_type, None)
-        case DeleteRequest(key, context):
-            return operations.delete(failover, key, encode_context_header(context), False, None)
+        case PutRequest(key, value, content_type):
+            headers = {**_context_headers(request), "Content-Type": content_type}
+            return operations.send_put(failover, key, value, headers)
+        case DeleteRequest(key):
+            return operations.send_delete(failover, key, _context_headers(request))
         case UpdateRequest(key, CounterAdd(amount)):
             return operations.update(failover, key, "counter", {"add": amount}, None)
         case UpdateRequest(key, SetAdd(elements)):
@@ -131,3 +131,11 @@ def _client_operation(failover: Failover, request: Request) -> Operation[Any]:
             return operations.update(failover, key, "set", {"remove": elements}, None)
         case _:
             raise AssertionError(f"no simulated client sends {request}")
+
+
+def _context_headers(request: PutRequest | DeleteRequest) -> dict[str, str]:
+    """Return the headers of a plain write. If the request has a condition, return those of a write
+    whose caller has passed the context.
+    """
+    replaceable = "any" if request.condition is None else None
+    return operations.context_headers(encode_context_header(request.context), replaceable)

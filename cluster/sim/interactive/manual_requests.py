@@ -26,7 +26,9 @@ from cluster.protocol.messages import (
 )
 from cluster.protocol.records.crdt import CounterAdd
 from cluster.protocol.records.receipts import derive_write_id
-from cluster.protocol.records.versions import Versions
+from cluster.protocol.records.typed_records import has_typed_value
+from cluster.protocol.records.versions import EMPTY, Versions
+from cluster.protocol.store.replica import TYPED_VALUE_CONFLICT
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.simulator import World
 from cluster.sim.stepping.focus import UserRequest
@@ -57,6 +59,8 @@ class ManualRequest(Struct, frozen=True, tag="request"):
     """The write quorum, or 0 for the cluster's default."""
     increments: bool = False
     """Whether a put adds 1 to a counter. Its `value` is then an optional request identifier."""
+    replaces_typed: bool = False
+    """Whether a put may replace a typed value, such as a counter."""
 
     @property
     def label(self) -> str:
@@ -113,6 +117,27 @@ def stored_versions(world: World, query: ReplicaQuery) -> dict[NodeId, Versions]
     }
 
 
+def _write_after_read(
+    request: ManualRequest, read: Versions
+) -> PutRequest | UpdateRequest | Refusal:
+    """Return the write that follows a put's read, or the reason why none is sent."""
+    if request.increments:
+        write_id = derive_write_id(request.value) if request.value else None
+        return UpdateRequest(request.key, CounterAdd(1), request.w, write_id=write_id)
+    keeps_typed = not request.replaces_typed
+    if keeps_typed and has_typed_value(read):
+        return TYPED_VALUE_CONFLICT
+    return PutRequest(
+        request.key,
+        request.value,
+        "text/plain",
+        read.context,
+        request.w,
+        trace=True,
+        keeps_typed=keeps_typed,
+    )
+
+
 class ManualRequests:
     """Sends reads and writes that a user enters to a simulated cluster. It also recognizes the
     events that those requests cause.
@@ -152,13 +177,11 @@ class ManualRequests:
                     call.request = world.ask(request.node, smaller, on_read)
                     return
             # A write can succeed where a read can't. Without a context, it replaces nothing.
-            context = response.versions.context if isinstance(response, ReadResponse) else {}
-            put = PutRequest(
-                request.key, request.value, "text/plain", context, request.w, trace=True
-            )
-            if request.increments:
-                write_id = derive_write_id(request.value) if request.value else None
-                put = UpdateRequest(request.key, CounterAdd(1), request.w, write_id=write_id)
+            read = response.versions if isinstance(response, ReadResponse) else EMPTY
+            put = _write_after_read(request, read)
+            if isinstance(put, Refusal):
+                self._finish(number, put)
+                return
             pending.write_sent, call.prepares = world.takes(request.node), False
             call.request = ask(request.node, put, lambda response: self._finish(number, response))
 

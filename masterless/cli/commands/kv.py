@@ -256,7 +256,14 @@ def _send_kv_request(args: argparse.Namespace) -> KeyResult:
         try:
             if args.verb == "put":
                 context = "" if args.no_replace else args.context
-                return client.put(key, body, context=context, content_type=args.type, w=args.quorum)
+                return client.put(
+                    key,
+                    body,
+                    context=context,
+                    replace=args.replace,
+                    content_type=args.type,
+                    w=args.quorum,
+                )
             if args.verb == "delete":
                 return client.delete(key, context=args.context, w=args.quorum)
         except ClientError as error:
@@ -361,6 +368,8 @@ def _follow_up_commands(args: argparse.Namespace, response: KvResponse) -> Follo
             options += ["-w", str(args.quorum)]
     elif response.status == 300:
         siblings = parse_json(response.body)["siblings"]
+        if any(each.get("type") for each in siblings):
+            options.append("--replace")
         types = {each["content_type"] for each in siblings if not each["deleted"]}
         if len(types) == 1 and types.isdisjoint(("", _DEFAULT_TYPE)):
             options += ["--type", *types]

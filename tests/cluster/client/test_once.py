@@ -191,7 +191,7 @@ def test_attempt_on_a_stale_replica_does_not_survive_a_change(fault: str, change
     elif "delete" in change:
         client.delete("k")
     else:
-        client.put("k", "newest")
+        client.put("k", "newest", replace=True)
     expected = client.get("k").values
     cluster.resume(stale) if fault == "pause" else cluster.heal()
     settle(cluster)

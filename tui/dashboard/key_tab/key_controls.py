@@ -118,7 +118,14 @@ class KeyValueControls:
         self.quorums = quorums
         self._state.show_notice(rule.summary)
 
-    def submit_operation(self, kind: Literal["put", "get"], key: str, value: str = "") -> None:
+    def submit_operation(
+        self,
+        kind: Literal["put", "get"],
+        key: str,
+        value: str = "",
+        *,
+        replaces_typed: bool = False,
+    ) -> None:
         """Read or write a key. A read-only dashboard can't send the request. For a read, it opens
         the tab that shows the key's replicas instead.
         """
@@ -134,7 +141,9 @@ class KeyValueControls:
         now = self._feed.live_time()
         node = choose_coordinator(self._feed.view, now, key, self._state.selection.selected)
         r, w = self.quorums.r, self.quorums.w
-        operation = KeyOperation(kind, key, value, node or NOBODY, now, r=r, w=w)
+        operation = KeyOperation(
+            kind, key, value, node or NOBODY, now, r=r, w=w, replaces_typed=replaces_typed
+        )
         if problem := validation_error(operation) or ("" if node else "no node is running"):
             self._state.show_notice(f"Nothing was sent, because {problem}.")
             return

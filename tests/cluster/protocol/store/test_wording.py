@@ -11,7 +11,7 @@ from cluster.protocol.messages import DeleteRequest, PutRequest, Refusal, WriteR
 from cluster.protocol.records.crdt import CounterAdd, MapUpdate, RegisterSet, SetAdd, Update
 from cluster.protocol.records.typed_records import UpdateRejection, apply_crdt_update
 from cluster.protocol.records.versions import EMPTY, Versions, merge
-from cluster.protocol.store.replica import _TYPED_VALUE_CONFLICT
+from cluster.protocol.store.replica import TYPED_VALUE_CONFLICT
 from cluster.protocol.store.ring import PlanError, build_ring, plan_ring_change
 from cluster.protocol.store.transfer import CANCELLED
 from cluster.sim.simulator import NO_SPACE
@@ -73,7 +73,7 @@ def test_wording_of_invalid_plans(
 def test_wording_of_fixed_messages() -> None:
     assert CANCELLED == "cancelled by the operator"
     assert NO_SPACE == "no space left on device"
-    assert _TYPED_VALUE_CONFLICT.detail.startswith("not written: the key contains a typed value")
+    assert TYPED_VALUE_CONFLICT.detail.startswith("not written: the key contains a typed value")
 
 
 def test_wording_of_a_write_without_a_quorum() -> None:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.client.protocol import REPEAT_HEADER, WRITE_ID_HEADER
+from cluster.client.protocol import REPEAT_HEADER, REPLACEABLE_HEADER, WRITE_ID_HEADER
 from cluster.client.results import CONTEXT_HEADER
-from cluster.config import DEMO, RECEIPTS_MAX
+from cluster.config import DEMO, ORDERED_ARCHITECTURES, RECEIPTS_MAX
 from cluster.runtime.http_api.routes_kv import encode_context_header
 from cluster.sim.options import ARCHITECTURES
 from masterless import Client, RequestError, Simulation
@@ -38,7 +38,7 @@ def test_plain_delete_removes_every_value(architecture):
     cluster = start(architecture)
     for client in map(cluster.client, cluster.nodes):
         client.put("k", "a")
-        client.put("k", "b", context="")
+        client.request("PUT", "/kv/k", b"b")
         response = delete(client)
         assert (response.status, response.json()["siblings"]) == (200, 0)
         assert not client.get("k")
@@ -61,21 +61,35 @@ def test_empty_context_deletes_nothing(architecture):
     cluster.client().put("k", "unseen")
     for node in cluster.nodes:
         client = cluster.client(node)
-        empty_forms = ({CONTEXT_HEADER: ""}, {CONTEXT_HEADER: "gA=="}, {WRITE_ID_HEADER: node})
-        for headers in empty_forms:
-            response = delete(client, headers)
+        for empty in ("", "gA=="):
+            response = delete(client, {CONTEXT_HEADER: empty, REPLACEABLE_HEADER: "any"})
             assert (response.status, response.json()["siblings"]) == (200, 1)
-        assert client.delete("k", context="").siblings == 1
+            status = delete(client, {CONTEXT_HEADER: empty}).status
+            assert status == (412 if architecture in ORDERED_ARCHITECTURES else 200)
         assert client.get("k").text == "unseen"
 
 
 @pytest.mark.parametrize("architecture", ARCHITECTURES)
-@pytest.mark.parametrize("has_context", [True, False])
-def test_repeated_delete_never_removes_a_later_write(architecture, has_context):
+def test_write_id_without_a_context_is_rejected_if_the_key_has_a_value(architecture):
+    cluster = start(architecture)
+    for node in cluster.nodes:
+        client = cluster.client(node)
+        assert delete(client, {WRITE_ID_HEADER: node}).status == 200
+        written = client.put("k", "unseen")
+        response = delete(client, {WRITE_ID_HEADER: node})
+        assert (response.status, response.json()["error"]) == (400, "bad header")
+        read = client.get("k")
+        assert (read.text, read.context) == ("unseen", written.context)
+        client.delete("k")
+
+
+@pytest.mark.parametrize("architecture", ARCHITECTURES)
+@pytest.mark.parametrize("marks", [{}, {REPLACEABLE_HEADER: "any"}])
+def test_repeated_delete_never_removes_a_later_write(architecture, marks):
     # Without an archive, the later writes displace the receipt, as they do after a change of master.
     client = start(architecture, archived_receipts_max=0).client()
     context = client.put("k", "old").context
-    headers = {WRITE_ID_HEADER: "one", **({CONTEXT_HEADER: context} if has_context else {})}
+    headers = {WRITE_ID_HEADER: "one", CONTEXT_HEADER: context, **marks}
     assert delete(client, headers).status == 200
     for number in range(RECEIPTS_MAX + 2):
         client.put("k", str(number))
@@ -89,16 +103,19 @@ def test_repeat_of_a_lost_delete_keeps_a_later_write(architecture):
     client = start(architecture).client()
     context = client.put("k", "old").context
     client.put("k", "later", context=context)
-    delete(client, {WRITE_ID_HEADER: "one", CONTEXT_HEADER: context, REPEAT_HEADER: "5"})
+    repeat = {WRITE_ID_HEADER: "one", CONTEXT_HEADER: context, REPEAT_HEADER: "5"}
+    delete(client, repeat)
+    delete(client, {**repeat, REPLACEABLE_HEADER: "any"})
     assert client.get("k").text == "later"
 
 
-def test_master_deletes_the_current_value_for_an_outdated_context():
+def test_master_deletes_the_current_value_for_a_replaceable_context():
     client = start("majority").client()
     context = client.put("k", "old").context
     for number in range(RECEIPTS_MAX + 2):
         client.put("k", str(number))
-    assert client.delete("k", context=context).siblings == 0
+    headers = {WRITE_ID_HEADER: "one", CONTEXT_HEADER: context, REPLACEABLE_HEADER: "any"}
+    assert delete(client, headers).json()["siblings"] == 0
 
 
 def test_context_fits_in_a_header_and_still_replaces_every_value():

@@ -100,7 +100,7 @@ async def test_missed_quorum_reports_whether_the_write_might_be_applied(
         ("DELETE", 1, True),
     ],
 )
-async def test_write_that_leaves_siblings_explains_how_to_resolve_them(
+async def test_write_that_leaves_other_values_explains_why(
     method: str, siblings: int, has_note: bool
 ) -> None:
     answer = WriteResponse("ok", TWO, 2, CONTEXT, siblings)
@@ -108,7 +108,7 @@ async def test_write_that_leaves_siblings_explains_how_to_resolve_them(
     status, _, body = await ask(FakeNode(), answer, sent)
     detail = msgspec.json.decode(body).get("detail")
     assert status == 200
-    assert "X-Masterless-Context" in detail if has_note else detail is None
+    assert (detail is not None) == has_note
 
 
 async def test_head_returns_the_same_headers_as_get() -> None:
