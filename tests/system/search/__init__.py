@@ -3,7 +3,8 @@
     python -m tests.system.search majority --cpu 300
 
 The searches `majority`, `masterless` and `failover` use the keys of those architectures, and `rooms`
-uses rooms under every architecture that has them.
+uses rooms under every architecture that has them. `drains` is the part of `masterless` that concentrates
+on drains and transfers.
 
 A seed determines one small *history*: a few nodes and keys, short timers, and a few kinds of fault.
 The faults begin and end at rare steps of the protocol, which faults at random times seldom hit.

@@ -12,7 +12,7 @@ from time import process_time
 from masterless.cli.argument_types import parse_seconds, parse_whole_number
 from tests.system.search.nemesis import Plan
 from tests.system.search.rule_names import rules_of
-from tests.system.search.runner import ARCHITECTURES, Search
+from tests.system.search.runner import FOCUSES, SUBJECTS, Search
 
 PROGRESS_PERIOD_S = 10
 SEEDS_SHOWN = 8
@@ -34,7 +34,7 @@ def _parse_plan(text: str) -> Plan:
 def parse_arguments(words: list[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.system.search", description=__doc__)
     add = parser.add_argument
-    add("architecture", choices=ARCHITECTURES)
+    add("architecture", choices=SUBJECTS)
     budget = parser.add_mutually_exclusive_group().add_argument
     budget(
         "--cpu", type=parse_seconds, default=60, metavar="SECONDS", help="CPU time (default: 60)"
@@ -47,7 +47,7 @@ def parse_arguments(words: list[str] | None) -> argparse.Namespace:
     add("--ignore", nargs="+", default=(), metavar="RULE", help="Continue a history past a rule")
     add("--replay", type=_parse_plan, metavar="PLAN", help="Print every step of one history")
     args = parser.parse_args(words)
-    rules = rules_of(args.architecture)
+    rules = rules_of("masterless" if args.architecture in FOCUSES else args.architecture)
     if unknown := sorted(set(args.ignore) - rules):
         parser.error(f"{unknown[0]!r} is not a rule. The rules are {', '.join(sorted(rules))}")
     return args

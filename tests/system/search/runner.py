@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import NamedTuple
 
 from cluster.sim.cluster import NotReachedError
 from tests.system.search.failover.history import create_failover_history
 from tests.system.search.history import Finding, History
 from tests.system.search.majority.history import MajorityHistory
+from tests.system.search.masterless.drains import DrainOperator
 from tests.system.search.masterless.history import MasterlessHistory
 from tests.system.search.nemesis import Plan
 from tests.system.search.rooms.history import RoomHistory
@@ -20,6 +22,9 @@ ARCHITECTURES = {
     "masterless": MasterlessHistory,
     "rooms": RoomHistory,
 }
+FOCUSES = {"drains": partial(MasterlessHistory, operator=DrainOperator)}
+"""The searches of `masterless` that concentrate on some faults."""
+SUBJECTS = ARCHITECTURES | FOCUSES
 SHRINK_STEPS_MAX = 100_000
 """Number of steps that each phase of shrinking may use, which takes about ten CPU seconds."""
 STEPS_SHOWN = 25
@@ -33,7 +38,7 @@ class Search(NamedTuple):
     """The rules that don't end a history."""
 
     def create(self, plan: Plan) -> History:
-        return ARCHITECTURES[self.architecture](plan, self.ignored)
+        return SUBJECTS[self.architecture](plan, self.ignored)
 
     def run(self, plan: Plan) -> Finding | None:
         return self.create(plan).run()

@@ -11,7 +11,7 @@ from tests.system.search.__main__ import main
 from tests.system.search.nemesis import Plan
 from tests.system.search.planted import Bug, load_bugs, planted
 from tests.system.search.rule_names import rules_in
-from tests.system.search.runner import ARCHITECTURES, Search
+from tests.system.search.runner import ARCHITECTURES, FOCUSES, SUBJECTS, Search
 
 BUGS = {bug.name: bug for bug in load_bugs()}
 SEEDS_MAX = 3_000
@@ -24,7 +24,8 @@ def test_every_rule_has_a_planted_bug() -> None:
     for architecture in ARCHITECTURES:
         rules = set().union(*map(rules_in, (folder / architecture).glob("*.py")))
         assert len(rules) > 10
-        assert rules <= {bug.finding for bug in BUGS.values() if bug.architecture == architecture}
+        subjects = {architecture, *FOCUSES} if architecture == "masterless" else {architecture}
+        assert rules <= {bug.finding for bug in BUGS.values() if bug.architecture in subjects}
     shared_rules = rules_in(folder / "history.py") | rules_in(folder / "world.py")
     assert shared_rules <= {bug.finding for bug in BUGS.values()}
 
@@ -46,7 +47,7 @@ def test_search_finds_a_planted_bug(bug: Bug) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("architecture", ARCHITECTURES)
+@pytest.mark.parametrize("architecture", SUBJECTS)
 def test_plan_with_all_its_faults_repeats_the_history(architecture: str) -> None:
     search = Search(architecture)
     history = search.create(Plan(2))

@@ -35,6 +35,10 @@ class DeletingClients(MixedWorkloadClients):
         """Run one random operation."""
         self._start_operation(SINGLE_USE, rng)
 
+    def write_new_key(self, rng: Random) -> None:
+        """Write a key that no client changes again, so that no later write hides its loss."""
+        self._write(SINGLE_USE, f"k{len(self.history.changes)}", rng, None)
+
     def _schedule_next(self, client_id: int, rng: Random) -> None:
         if client_id != SINGLE_USE:
             super()._schedule_next(client_id, rng)

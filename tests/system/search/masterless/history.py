@@ -25,6 +25,8 @@ from cluster.sim.options import SimOptions, options_from_seed
 from tests.system.search.key_history import KeyHistory, ListCheck
 from tests.system.search.masterless.clients import DeletingClients
 from tests.system.search.masterless.disks import DiskChecks
+from tests.system.search.masterless.drain_rules import DrainRules
+from tests.system.search.masterless.drains import DrainOperator
 from tests.system.search.masterless.member_rules import MemberRules
 from tests.system.search.masterless.operator import Operator
 from tests.system.search.masterless.reaping_rules import ReapingRules, has_agreed_to_reap
@@ -36,6 +38,7 @@ from tests.system.search.steps import Step
 
 UNIT_US = 400 * MS
 DURATION_US = 6 * SECOND
+OPERATOR_WEIGHTS = {Operator: 6, DrainOperator: 1}
 UNCONDITIONAL_INVARIANTS = (QueueLimitInvariant, FactConsistencyInvariant, UniqueDotInvariant)
 """The invariants that hold however much data the operator has destroyed."""
 
@@ -62,15 +65,20 @@ class MasterlessHistory(KeyHistory):
     clients: DeletingClients
     faults: Operator
 
-    def __init__(self, plan: Plan, ignored: frozenset[str]) -> None:
+    def __init__(
+        self, plan: Plan, ignored: frozenset[str], operator: type[Operator] | None = None
+    ) -> None:
+        """`operator` has the faults. By default, it depends on the seed."""
         rng = Random(f"{plan.seed}/settings")
         options = draw_options(plan.seed, rng)
         super().__init__(plan, ignored, options, draw_config(options, rng))
         victims = [rng.choice(node_names(options.nodes))]
-        self.faults = Operator(self.world, victims, is_reckless=rng.random() < 0.1)
+        operator = operator or _draw_operator(plan.seed)
+        self.faults = operator(self.world, victims, is_reckless=rng.random() < 0.1)
         self.faults.on_data_loss = self._on_data_loss
         nodes = self.faults.expected
         self.clients = DeletingClients(self.world, options, nodes)
+        self.faults.write_new_key = self.clients.write_new_key
         omitted = (IncidentInvariant, ResponseInvariant)
         self.add_invariants((_Responses, *(each for each in INVARIANTS if each not in omitted)))
         self.has_guarantees = True
@@ -80,6 +88,7 @@ class MasterlessHistory(KeyHistory):
         ReplicaRules(self)
         ReapingRules(self)
         MemberRules(self)
+        DrainRules(self)
         self.world.on_effect[Reply].append(self._on_reply)
         probes = {self.clients.request: 0.1, self.list_keys: 0.02}
         self.nemesis = Nemesis(self.world, plan, nodes, self.faults.weights(), probes, UNIT_US)
@@ -144,6 +153,11 @@ class MasterlessHistory(KeyHistory):
                 self.clients.listeners.remove(invariant)
                 if invariant.on_persist in self.world.persist_watchers:
                     self.world.persist_watchers.remove(invariant.on_persist)
+
+
+def _draw_operator(seed: int) -> type[Operator]:
+    rng = Random(f"{seed}/operator")
+    return rng.choices(list(OPERATOR_WEIGHTS), list(OPERATOR_WEIGHTS.values()))[0]
 
 
 def draw_options(seed: int, rng: Random) -> SimOptions:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from random import Random
 
 from msgspec.structs import replace
 
@@ -36,6 +37,7 @@ class Operator(Faults):
         """The nodes that any `forget` has named."""
         self.forgotten_disks: set[Disk] = set()
         self.on_data_loss: Callable[[], None] = lambda: None
+        self.write_new_key: Callable[[Random], None] = lambda _rng: None
 
     def weights(self) -> dict[Fault, float]:
         return {
