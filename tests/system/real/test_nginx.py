@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import json
 import os
 import re
 import shutil
@@ -120,13 +122,62 @@ def test_conditional_write_that_nginx_repeats_succeeds(majority: list[str], tmp_
         assert lost.result().split()[1] == b"201"
 
 
-def test_missing_upstream_is_unavailable(tmp_path: Path) -> None:
+@contextmanager
+def frozen_node() -> Generator[str]:
+    """Yield an address at which the kernel accepts connections, but no process reads them."""
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        yield f"127.0.0.1:{server.getsockname()[1]}"
+
+
+@pytest.mark.long
+def test_example_avoids_a_frozen_node(majority: list[str], tmp_path: Path) -> None:
     with (
-        nginx(tmp_path, free_address()) as address,
+        frozen_node() as frozen,
+        nginx(tmp_path, frozen, *majority[:2], site=EXAMPLE_SITE) as address,
+        masterless.Client(address) as client,
+    ):
+        assert [client.get("ready").value for _ in range(12)] == [b"yes"] * 12
+
+
+@pytest.mark.long
+async def test_example_keeps_quiet_subscriptions_open_beside_a_frozen_node(
+    majority: list[str], tmp_path: Path
+) -> None:
+    # The shorter timeout also replaces nginx's default, so the test needn't wait for a minute.
+    site, count = re.subn(r"proxy_read_timeout 5500ms", "proxy_read_timeout 1s", EXAMPLE_SITE)
+    assert count == 1
+    topic = "/topics/a%2Fquiet%20topic"
+    with (
+        frozen_node() as frozen,
+        nginx(tmp_path, frozen, majority[0], site=site) as address,
+        masterless.Client(majority[0]) as client,
+    ):
+        async with (
+            asyncio.timeout(30),
+            aiohttp.ClientSession(f"http://{address}") as session,
+            session.get(f"{topic}?kept=1") as lines,
+            session.ws_connect(topic) as websocket,
+            session.ws_connect("/rooms/lobby/feed") as feed,
+        ):
+            with pytest.raises(TimeoutError):
+                await feed.receive(timeout=2)
+            client.publish("a/quiet topic", "hello")
+            assert json.loads(await lines.content.readline())["payload"] == "hello"
+            assert (await websocket.receive_json())["payload"] == "hello"
+
+
+@pytest.mark.parametrize(
+    ("site", "path"),
+    [(DEFAULT_SITE, "/kv/k"), (EXAMPLE_SITE, "/kv/k"), (EXAMPLE_SITE, "/topics/news")],
+    ids=["default", "example", "subscription"],
+)
+def test_missing_upstream_is_unavailable(site: str, path: str, tmp_path: Path) -> None:
+    with (
+        nginx(tmp_path, free_address(), site=site) as address,
         masterless.Client(address, retry_for=0.2) as client,
         pytest.raises(masterless.RequestError) as raised,
     ):
-        client.get("k")
+        client.request("GET", path)
     assert (raised.value.kind, raised.value.status) == ("unavailable", 502)
 
 
