@@ -447,6 +447,7 @@ class HttpApi:
         if route.scope == "admin":
             scope = "admin"
         if tokens is not None:
+            await tokens.wait_while_suspended(request, scope)
             tokens.require_scope(request, scope)
         try:
             argument = route.argument(self._context.node, parameter)

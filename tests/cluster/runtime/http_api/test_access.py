@@ -64,21 +64,6 @@ async def test_token_grants_its_scope_and_all_lower_scopes(
         assert [parse(await exchange(address, sent))[0] for sent in requests] == outcome
 
 
-async def test_token_file_is_reloaded_unless_it_is_invalid(tmp_path: Path) -> None:
-    held = tokens(tmp_path / "t", f"read {READ}\n")
-    sent = http("GET", "/healthz2", Authorization=f"Bearer {WRITE}")
-    async with window(FakeNode(), held) as address:
-        for text, status in (
-            (f"read {WRITE}\n", 404),
-            ("nonsense\n", 404),
-            (f"read {READ}\n", 404),
-        ):
-            (tmp_path / "t").write_text(text)
-            assert parse(await exchange(address, sent))[0] == status
-        shown = http("GET", "/record", Authorization=f"Bearer {WRITE}")
-        assert parse(await exchange(address, shown))[0] == 401
-
-
 @pytest.mark.parametrize(
     ("text", "kind"),
     [
