@@ -15,8 +15,8 @@ import os
 import resource
 import stat
 import sys
-from collections.abc import Generator
-from contextlib import contextmanager, nullcontext, suppress
+from collections.abc import Callable, Generator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from time import localtime, monotonic, strftime
 from typing import TYPE_CHECKING, Final
@@ -30,6 +30,7 @@ from cluster.facts.node import (
     StallNoticed,
     SuspicionRefuted,
 )
+from cluster.runtime.background_writer import BackgroundWriter, stream_writer
 from cluster.runtime.logger import LOG
 from cluster.runtime.private_files import open_private, tighten_file, tighten_open_file
 from cluster.runtime.standard_error import STANDARD_ERROR, names_standard_error
@@ -41,10 +42,6 @@ if TYPE_CHECKING:
     from cluster.runtime.driver import Driver
 STANDARD_OUTPUT: Final = 1
 FILE_BYTES_MAX: Final = 10_000_000
-QUEUED_LINES_MAX: Final = 1_000
-"""Maximum number of queued log lines. Further lines are dropped, so a slow disk never blocks the
-node.
-"""
 FACTS_MAX: Final = 512
 """Maximum number of facts to read in one batch."""
 STALL_US: Final = 1_000_000
@@ -71,11 +68,6 @@ def escape_log_entry(text: str) -> str:
     separate log entries.
     """
     return text.translate(_ESCAPES)
-
-
-class _EscapingFormatter(logging.Formatter):
-    def format(self, record: logging.LogRecord) -> str:
-        return escape_log_entry(super().format(record))
 
 
 def _open_log(path: str, flags: int) -> int:
@@ -158,59 +150,50 @@ def format_log_line(at_us: int, node_name: str, text: str) -> str:
 
 
 class _LineHandler(logging.Handler):
-    def __init__(self, name: str, file: BoundedLogFile) -> None:
-        super().__init__()
-        self._node = name
-        self._file = file
+    """Passes entries to a background thread, because a node that blocks on a write could be declared
+    dead, and couldn't exit.
+    """
+
+    def __init__(
+        self, writer: BackgroundWriter, level: int, format_line: Callable[[int, str], str]
+    ) -> None:
+        """`format_line` receives the time of an entry in microseconds, and its text."""
+        super().__init__(level)
+        self.writer = writer
+        self._format_line = format_line
 
     def emit(self, record: logging.LogRecord) -> None:
-        self._file.write(
-            format_log_line(round(record.created * 1e6), self._node, self.format(record))
-        )
+        self.writer.submit(self._format_line(round(record.created * 1e6), self.format(record)))
 
 
 @contextmanager
 def configure_logging(name: str, file: BoundedLogFile | None) -> Generator[None]:
     """Configure `LOG` to print warnings to standard error, and to write all entries to `file`."""
-    stderr_handler = logging.StreamHandler(sys.stderr)
-    stderr_handler.setLevel(logging.WARNING)
-    stderr_handler.setFormatter(_EscapingFormatter(f"masterless: {name}: %(message)s"))
+
+    def format_warning(_at_us: int, text: str) -> str:
+        return escape_log_entry(f"masterless: {name}: {text}")
+
+    def format_entry(at_us: int, text: str) -> str:
+        return format_log_line(at_us, name, text)
+
+    handlers: list[_LineHandler] = []
+    if file is None or not file.is_standard_error:
+        handlers.append(_LineHandler(stream_writer(sys.stderr), logging.WARNING, format_warning))
+    if file is not None:
+        handlers.append(_LineHandler(BackgroundWriter(file.write), logging.INFO, format_entry))
     level, propagate = LOG.level, LOG.propagate
     LOG.setLevel(logging.INFO if file is not None else logging.WARNING)
     LOG.propagate = False
-    if file is None or not file.is_standard_error:
-        LOG.addHandler(stderr_handler)
-    try:
-        with nullcontext() if file is None else _log_to_file(name, file):
-            yield
-    finally:
-        LOG.removeHandler(stderr_handler)
-        LOG.setLevel(level)
-        LOG.propagate = propagate
-
-
-@contextmanager
-def _log_to_file(name: str, file: BoundedLogFile) -> Generator[None]:
-    """Write log entries to a file from a background thread, because a node that blocks on a write
-    could be declared dead.
-    """
-    from logging.handlers import QueueHandler, QueueListener
-    from queue import Queue
-
-    class Lines(QueueHandler):
-        def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 (inherited name)
-            """Drop the entry when the queue is full."""
-
-    queue: Queue[logging.LogRecord] = Queue(QUEUED_LINES_MAX)
-    writer = QueueListener(queue, _LineHandler(name, file))
-    handler = Lines(queue)
-    LOG.addHandler(handler)
-    writer.start()
+    for handler in handlers:
+        LOG.addHandler(handler)
     try:
         yield
     finally:
-        LOG.removeHandler(handler)
-        writer.stop()
+        for handler in handlers:
+            LOG.removeHandler(handler)
+            handler.writer.flush()
+        LOG.setLevel(level)
+        LOG.propagate = propagate
 
 
 async def run_operator_log(driver: Driver, *, include_facts: bool) -> None:

@@ -15,6 +15,7 @@ from cluster.observe.state.system import engine_info
 from cluster.observe.view.format import capitalized, log_source_label
 from cluster.observe.view.model import ClusterView, EventLine
 from cluster.observe.wording.layout import format_time
+from cluster.runtime.background_writer import BackgroundWriter
 from cluster.runtime.node_log import BoundedLogFile
 from cluster.values.members import NodeId
 from masterless.cli.text.status import NUMBERS, printed_advice
@@ -170,7 +171,7 @@ class LogFile:
 
     def __init__(self, file: str) -> None:
         """Open the log file. Raises `OSError` if it isn't writable."""
-        self.write = BoundedLogFile(file).write
+        self.write = BackgroundWriter(BoundedLogFile(file).write).write
         self._lines = PlainLog(self.write)
         self._last = 0
 

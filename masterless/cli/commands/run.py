@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import sys
 from typing import TYPE_CHECKING, Final
 
 from cluster.util.errors import ExitStatus
@@ -27,9 +28,9 @@ from masterless.cli.options import (
     replicas_from_args,
     text_glyphs,
 )
-from masterless.cli.output import print_streaming_line, warn
+from masterless.cli.output import print_streaming_line
 from masterless.cli.parser import Commands, Parser, run_async
-from tui.terminal import is_ansi_terminal
+from tui.terminal import is_ansi_terminal, replace_control_chars
 
 if TYPE_CHECKING:
     from masterless.cli.plain_log import LogFile
@@ -231,6 +232,7 @@ def up_command(args: argparse.Namespace) -> ExitStatus:
     from cluster.lab.demo import UpCommand, UpOptions, restart_command
     from cluster.lab.lab_facts import LabError
     from cluster.observe.sources.own_clusters import ClusterListing
+    from cluster.runtime.background_writer import BackgroundWriter, stream_writer
     from cluster.runtime.clock import now
     from cluster.runtime.node_log import BoundedLogFile, format_log_line
 
@@ -250,14 +252,16 @@ def up_command(args: argparse.Namespace) -> ExitStatus:
     )
     file = BoundedLogFile(args.log) if args.log else None
     logs_to_standard_error = file is not None and file.is_standard_error
+    log = None if file is None else BackgroundWriter(file.write)
+    warnings = stream_writer(sys.stderr)
 
     def write_log(message: str) -> None:
-        if file is not None:
-            file.write(format_log_line(now(), "up", message))
+        if log is not None:
+            log.write(format_log_line(now(), "up", message))
 
     def report(message: str) -> None:
         if not logs_to_standard_error:
-            warn(message)
+            warnings.write(replace_control_chars(message))
         write_log(message)
 
     listing = ClusterListing("up", restart_command=restart_command())
