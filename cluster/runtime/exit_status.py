@@ -21,7 +21,7 @@ conflict with the cluster.
 """
 PERMANENT_STORE_ERRORS: Final[frozenset[StoreErrorKind]] = frozenset({
     "foreign-files", "identity-damaged", "other-cluster", "other-format", "other-node",
-    "other-partitions", "store-damaged",
+    "other-partitions", "protection-missing", "store-damaged",
 })  # fmt: skip
 """The errors that are caused by the content of a data directory.
 

@@ -13,6 +13,7 @@ from cluster.runtime.options import (
     InvalidOptionsError,
     NodeOptions,
 )
+from cluster.values.protection import PROTECTIONS
 
 if TYPE_CHECKING:
     from cluster.config import Config
@@ -61,6 +62,7 @@ def build_config(options: NodeOptions) -> Config:
         raise InvalidOptionsError(
             "--tls-cert and --tls-key must be used together.", kind="incomplete-tls"
         )
+    _check_protections(options)
     architecture = _build_architecture(options)
     majority = options.replicas // 2 + 1
     if options.demo_rooms is not None:
@@ -109,6 +111,20 @@ def _build_architecture(options: NodeOptions) -> ArchitectureConfig:
     return ArchitectureConfig(
         kind=cast("ArchitectureName", kind), founders=founders, queue_max=options.queue
     )
+
+
+def _check_protections(options: NodeOptions) -> None:
+    """Reject an option that turns off an enabled protection. If it could stay in a service's command,
+    it would disable the check for a forgotten option.
+    """
+    for protection in options.disabled_protections:
+        if protection in options.enabled_protections:
+            noun, turn_on, turn_off = PROTECTIONS[protection]
+            raise InvalidOptionsError(
+                f"{turn_off} conflicts with {turn_on}. To run with {noun}, remove {turn_off}. "
+                "Otherwise, remove the other setting from the command or the environment.",
+                kind="conflicting-protection",
+            )
 
 
 def _check_bind_address(option: str, address: str, *, allow_public: bool) -> None:

@@ -49,6 +49,11 @@ INVALID_OPTIONS: Final[list[tuple[dict[str, Any], str, str]]] = [
     ({"token_file": "/nowhere/tokens"}, "file-unreadable", "/nowhere/tokens"),
     ({"tls_cert": "/nowhere/cert"}, "incomplete-tls", "--tls-key"),
     ({"tls_cert": "/nowhere/cert", "tls_key": "/nowhere/key"}, "bad-certificate", "/nowhere/key"),
+    (
+        {"token_file": "/nowhere/tokens", "disabled_protections": ("tokens",)},
+        "conflicting-protection",
+        "--no-tokens",
+    ),
     ({"join": ("127.0.0.1",)}, "bad-address", "HOST:PORT"),
     ({"join": ("127.0.0.1:0",)}, "bad-address", "HOST:PORT"),
 ]

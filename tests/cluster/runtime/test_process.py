@@ -313,7 +313,7 @@ def test_log_on_standard_error_has_each_line_once(tmp_path: Path, kind: str) -> 
     tokens.touch(0o600)
     tokens.write_text("admin a token with spaces causes a warning 0123456789\n")
     assert count_lines(str(tokens), "--token-file", str(tokens)) == 1
-    assert count_lines(str(tmp_path / "n1")) == 1, "the start is logged"
+    assert count_lines(str(tmp_path / "n1"), "--no-tokens") == 1, "the start is logged"
     assert count_lines("elsewhere", "--cluster", "elsewhere") == 1, "the failure is reported"
 
 
