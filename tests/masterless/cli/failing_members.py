@@ -25,6 +25,7 @@ from cluster.runtime.clock import now
 from cluster.runtime.http_api.http_client import TLS
 from cluster.values.members import Claim, MemberState
 from cluster.values.snapshot import KnownMember
+from cluster.version import VERSION
 from tests.cluster.runtime.http_api.certificates import IP, Authority
 from tests.support.loopback import TcpServer, never_respond
 from tests.tui.story import table
@@ -163,20 +164,18 @@ def _snapshot(
         members.append(KnownMember(claim, now(), now()))
     ring = table(tuple(addresses))
     identity = (name, 0, "demo", 1, "127.0.0.1:1", addresses[name], 1, 2, 2)
-    payload = SnapshotTaken(*identity, tuple(members), ring, 0, (), (), (), False)
+    payload = SnapshotTaken(*identity, tuple(members), ring, 0, (), (), (), False, version=VERSION)
     return Fact(name, 1, 1, now(), now(), payload)
 
 
-def _old_snapshot(addresses: dict[str, str]) -> list:
-    """Return the snapshot of n2 without the fields that version 0.14 lacks."""
-    fact = msgspec.msgpack.decode(msgspec.msgpack.encode(_snapshot("n2", addresses, "")))
-    payload = fact[Fact.__struct_fields__.index("payload")]
-    del payload[SnapshotTaken.__struct_fields__.index("awaited_members") + 1 :]
-    return fact
+def _old_snapshot(addresses: dict[str, str]) -> Fact:
+    """Return the snapshot of n2 as from a release that doesn't report its version."""
+    fact = _snapshot("n2", addresses, "")
+    return msgspec.structs.replace(fact, payload=msgspec.structs.replace(fact.payload, version=""))
 
 
 async def start_node(
-    snapshot: Callable[[], Fact | list],
+    snapshot: Callable[[], Fact],
     sock: socket.socket,
     tls: ssl.SSLContext | None,
     stack: AsyncExitStack,

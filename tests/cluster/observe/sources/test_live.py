@@ -31,6 +31,7 @@ from cluster.runtime.http_api.http_client import HANGS, REFUSES, TOKEN_FILE
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from cluster.values.observer.request_failures import RequestFailure
 from cluster.values.snapshot import KnownMember, OperationRates
+from cluster.version import VERSION
 from tests.cluster.observe.sources.polling import take_cluster_snapshot, wait_for_facts
 from tests.tui.story import table
 
@@ -113,7 +114,7 @@ class Window:
             members.append(KnownMember(claim, 1, 1))
         return SnapshotTaken(
             self.name, 0, "demo", 1, Address("h:1"), self.address, 1, 2, 2, tuple(members),
-            table((N1, N2)), 0, (), (), (), False,
+            table((N1, N2)), 0, (), (), (), False, version=VERSION,
         )  # fmt: skip
 
 

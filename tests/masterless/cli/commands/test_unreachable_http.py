@@ -15,6 +15,7 @@ from cluster.runtime.http_api.http_client import HANGS, OVERLOADED, REFUSES
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from cluster.values.observer.request_failures import RequestFailure
 from cluster.values.snapshot import KnownMember
+from cluster.version import VERSION
 from masterless.cli import cluster_queries
 from masterless.cli.cluster_queries import fetch_cluster_view
 from masterless.cli.errors import CommandError, NoAnswerError
@@ -92,6 +93,7 @@ def test_failing_http_api_is_retried_before_it_is_reported(
             (),
             (),
             False,
+            version=VERSION,
         )
         return 200, {}, msgspec.msgpack.encode(Fact(name, 1, 1, now(), now(), taken))
 
