@@ -200,16 +200,6 @@ def is_removal(update: Update) -> bool:
     return isinstance(change, SetRemove | MapRemove)
 
 
-def needs_read_before_write(update: Update) -> bool:
-    """Return whether the key should be read before this update is applied.
-
-    That is true for removals and register assignments, because they affect only the values that the
-    replica has already seen.
-    """
-    change = update.update if isinstance(update, MapUpdate) else update
-    return isinstance(change, SetRemove | MapRemove | RegisterSet)
-
-
 # CRDT states. Every state class below has the same four methods. `delta` returns an update as a
 # state that can be joined with any replica. `join` merges two replicas. `json_value` returns the value
 # in a form that JSON can encode. `size_limit_error` returns an error message if the value exceeds a size

@@ -20,11 +20,13 @@ from cluster.protocol.messages import (
     ReadResponse,
     Relay,
     ReplicaRead,
+    ReplicaValue,
     ReplicaWrite,
     UpdateRequest,
     WriteResponse,
 )
-from cluster.protocol.records.crdt import RegisterSet, SetAdd, SetRemove
+from cluster.protocol.records.crdt import CounterAdd, RegisterSet, SetAdd, SetRemove
+from cluster.protocol.records.typed_records import apply_crdt_update, type_and_value
 from cluster.protocol.records.versions import EMPTY
 from cluster.protocol.store.conditions import check_precondition
 from cluster.protocol.store.operations import REQUESTED_TRACES_PER_S, ReplyTo
@@ -111,10 +113,17 @@ def test_only_the_node_that_applies_a_removal_reads_first():
     assert node.recipients(ReplicaRead) == [A, B, C]
 
 
-def test_addition_does_not_read_first():
-    node = ScriptedNode()
-    node.ask(UpdateRequest(KEY, SetAdd(("x",))))
-    assert node.recipients(ReplicaRead) == []
+@pytest.mark.parametrize("has_quorum", [True, False])
+def test_addition_does_not_restore_a_value_whose_delete_its_read_has_seen(has_quorum):
+    node = ScriptedNode(members=(A, B, C))
+    old = apply_crdt_update(EMPTY, "writer", SetAdd(("old",)), 0, node.config.data)
+    node.store(old)
+    node.ask(UpdateRequest(KEY, SetAdd(("new",))))
+    read = node.expect(ReplicaRead, B)
+    node.receive(B, ReplicaValue(read.number, DELETED, receiving=not has_quorum))
+    if not has_quorum:
+        node.time_out_replicas()
+    assert type_and_value(node.stored()) == ("set", ["new"])
 
 
 def test_removal_waits_for_its_read_until_the_deadline_and_writes_nothing():
@@ -126,9 +135,10 @@ def test_removal_waits_for_its_read_until_the_deadline_and_writes_nothing():
     assert (node.reply().error, node.stored()) == ("no quorum", EMPTY)
 
 
-def test_register_is_set_without_waiting_for_slow_replicas():
+@pytest.mark.parametrize("update", [RegisterSet("x"), SetAdd(("x",)), CounterAdd(1)])
+def test_other_update_is_applied_without_waiting_for_slow_replicas(update):
     node = ScriptedNode()
-    node.ask(UpdateRequest(KEY, RegisterSet("x")))
+    node.ask(UpdateRequest(KEY, update))
     assert node.recipients(ReplicaWrite) == []
     node.time_out_replicas()
     assert node.recipients(ReplicaWrite) == [B, C]

@@ -260,6 +260,7 @@ def test_read_repair_skips_a_fallback_node_and_expects_no_response(node):
 def test_removal_reads_every_responsive_owner_although_another_node_disconnects():
     node = ScriptedNode()
     node.ask(UpdateRequest(KEY, SetAdd(("x",))))
+    respond(node, node.expect(ReplicaRead, B, C, D, E), EMPTY, B, C, D, E)
     write = node.expect(ReplicaWrite, B, C)
     node.ask(UpdateRequest(KEY, SetRemove(("x",))))
     node.fire("ops")

@@ -271,11 +271,16 @@ def test_known_write_is_acknowledged_only_when_its_first_copy_is_durable():
     assert node.expect(ReplicaWritten, B).refused == ""
 
 
+def only_replica() -> ScriptedNode:
+    """Return a node that needs no peer for the read before an update."""
+    return ScriptedNode(members=(A,), data={"read_quorum": 1, "write_quorum": 1})
+
+
 @pytest.mark.parametrize(
     "write", [replace(PUT, context=OLD.context), UpdateRequest(KEY, CounterAdd(1))]
 )
 def test_repeat_gets_no_new_version_and_reports_the_context_of_its_first_attempt(write):
-    node, write, write_id = ScriptedNode(), replace(write, w=1), derive_write_id(1)
+    node, write, write_id = only_replica(), replace(write, w=1), derive_write_id(1)
     node.ask(replace(write, write_id=write_id))
     first = node.reply()
     node.ask(write)
@@ -299,7 +304,7 @@ def test_repeat_gets_no_new_version_and_reports_the_context_of_its_first_attempt
 def test_repeated_update_that_might_have_lost_its_receipt_must_not_change_the_value(
     write, age_us, outcome
 ):
-    node = ScriptedNode(data={"write_quorum": 1})
+    node = only_replica()
     for number in range(RECEIPTS_MAX + 2):
         node.ask(UpdateRequest(KEY, SetAdd((number,)), write_id=derive_write_id(number)))
     node.restart()
@@ -311,7 +316,7 @@ def test_repeated_update_that_might_have_lost_its_receipt_must_not_change_the_va
 def test_write_without_an_identity_gets_a_receipt_only_as_an_update_after_a_receipt(
     write, receipts
 ):
-    node = ScriptedNode()
+    node = only_replica()
     for write_id in (None, derive_write_id(1), None):
         node.ask(replace(write, write_id=write_id))
     assert len(node.stored().receipts) == receipts
@@ -325,7 +330,7 @@ def test_write_stores_the_receipts_that_it_carries():
 
 
 def test_repeated_additions_of_one_element_do_not_grow_a_set_without_bound():
-    node, sizes = ScriptedNode(), []
+    node, sizes = only_replica(), []
     for number in range(40):
         node.ask(UpdateRequest(KEY, SetAdd(("x",)), write_id=derive_write_id(number)))
         sizes.append(total_value_bytes(node.stored()))
