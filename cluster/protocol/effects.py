@@ -307,6 +307,12 @@ class Records(Protocol):
         """
         ...
 
+    def count_corrupt_found(self, partition: int, /) -> int:
+        """Return how many corrupt records the reads of a partition have found since the node started,
+        including those whose `CorruptionFound` has yet to arrive.
+        """
+        ...
+
     def keys(self, partition: int, /) -> int:
         """Return the number of keys that are stored for a partition."""
         ...

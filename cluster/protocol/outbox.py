@@ -275,9 +275,9 @@ class Outbox:
             saves, self._rejected_saves = self._rejected_saves, []
             for save in saves:
                 save()
-        self._token += 1
         if writes:
-            self.on_writes(writes)
+            self.on_writes(writes)  # This can request an earlier write, so it precedes the token.
+        self._token += 1
         if on_stored is not None:
             self._callbacks[self._token] = (self._cause, on_stored)
         self.effects.append(Persist(self._token, writes, self.counts_commits))

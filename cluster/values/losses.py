@@ -1,4 +1,4 @@
-"""The record of a partition that started empty, as nodes store and exchange it."""
+"""The record of a possible loss of writes, as nodes store and exchange it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ DiskIds = Annotated[tuple[DiskId, ...], Meta(max_length=65_536)]
 
 
 class Loss(Struct, frozen=True, array_like=True):
-    """The record that a partition started empty because none of its replicas was available."""
+    """The record that a partition might lack writes, because disks that had them were unavailable."""
 
     partition: Annotated[int, Meta(ge=0, le=65_535)]
     holders: DiskIds
@@ -32,6 +32,8 @@ class Loss(Struct, frozen=True, array_like=True):
     """The holders whose data has reached the partition's owners, sorted."""
     accepted: bool = False
     """Whether an operator has accepted the loss."""
+    started_empty: bool = False
+    """Whether the holders had every replica, so that the loss is certain once they are all gone."""
 
     @property
     def is_open(self) -> bool:
@@ -63,4 +65,5 @@ def merge_losses(first: Loss, second: Loss) -> Loss:
         needed=max(first.needed, second.needed),
         returned=tuple(sorted({*first.returned, *second.returned})),
         accepted=first.accepted or second.accepted,
+        started_empty=first.started_empty or second.started_empty,
     )

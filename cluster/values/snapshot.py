@@ -338,7 +338,7 @@ LossState = Literal["unreachable", "returning", "lost"]
 
 
 class LostPartitions(Struct, frozen=True, array_like=True):
-    """Partitions that started empty because none of their replicas was available."""
+    """Partitions that might lack writes, because disks that had them were unavailable."""
 
     partitions: tuple[int, ...]
     state: LossState
@@ -346,6 +346,8 @@ class LostPartitions(Struct, frozen=True, array_like=True):
     """The nodes that had the replicas."""
     awaited: tuple[NodeId, ...] = ()
     """The holders that are down, and that can still return with their data directories."""
+    is_certain: bool = False
+    """Whether the partitions started empty, and every disk that had their data is gone."""
 
 
 OtherClusterRelation = Literal["member", "seed", "history"]

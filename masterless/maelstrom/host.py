@@ -105,6 +105,9 @@ class MemoryRecords:
             size += len(key) + total_value_bytes(records[key].versions)
         return page
 
+    def count_corrupt_found(self, _partition: int) -> int:
+        return 0
+
     def keys(self, partition: int) -> int:
         return len(self._records.get(partition, ()))
 

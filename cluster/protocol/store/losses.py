@@ -1,23 +1,26 @@
-"""The cluster's memory of partitions that started empty.
+"""The cluster's memory of partitions that might have lost writes.
 
-A transfer that finds no complete replica finishes anyway, so that the partition serves requests.
-That is normal in a new cluster. It is a *loss* if at least N of the partition's holders
-(`cluster.protocol.membership.holders`) were unavailable, because those disks might have had every replica of
-a write.
+A transfer that finds too few complete replicas finishes anyway, so that the partition serves requests.
+That is normal in a new cluster. It is a *loss* if the partition's unread holders
+(`cluster.protocol.membership.holders`) might have had every replica of a write, and one of these applies:
 
-A transfer waits for an absent owner, but not for a *keeper*, which is a member that is off the ring
-with its data (`cluster.protocol.membership.absences`). If a transfer finishes with too few complete
-replicas, and W disks are unread, an unread keeper might have the last replica of a write. That is also
-a loss. Its record lists only the keepers, so it ends when they return their data or are forgotten. If
-one of the unread disks was erased, the loss covers every partition, because the two nodes might also
-have stored writes as fallback nodes.
+- W holders are unread, and at least one of them was erased, before or after the transfer
+  (`cluster.protocol.store.unread_holders`).
+- N holders are unread, and the partition starts empty. This loss is certain once they are all gone.
+- A replica had a corrupt record, and forms a write quorum with the unread holders.
+- W disks are unread, and one of them is a *keeper*, which is a member that is off the ring with its data
+  (`cluster.protocol.membership.absences`). The record lists only the keepers.
 
-The new owner then creates a `Loss`. Every node stores the record and sends it in each push/pull, so
+Any W nodes can have stored a write of any partition as fallback nodes, and no other node need know of it.
+A loss therefore covers every partition once W of the missing disks are erased, or a keeper is missing
+beside an erased disk.
+
+The new owner creates the `Loss`. Every node stores the record and sends it in each push/pull, so
 the record doesn't depend on which nodes own the partition later. A loss is closed in these cases:
 
 - So many holders have returned their data that the rest can't hide a write. Being alive isn't enough:
   the holder must have the same disk, and anti-entropy must have confirmed its data at the owners.
-- An operator accepts the loss, or forgets all missing holders.
+- An operator accepts the loss, or forgets the holders whose return could end it.
 
 While a loss is open, no request can prove that a key of its partition doesn't exist
 (`cluster.protocol.store.reads`). A closed record is kept, so that a node that was down can't reopen the loss.
@@ -44,7 +47,7 @@ CLOSED_PER_PARTITION_MAX: Final = 4
 
 
 class Losses:
-    """Creates, merges and closes the records of partitions that started empty."""
+    """Creates, merges and closes the records of possible losses."""
 
     def __init__(self, out: Outbox, members: Membership, placement: Placement) -> None:
         self._out = out
@@ -86,6 +89,12 @@ class Losses:
         """Return whether missing data might be on a current or an earlier disk of a member."""
         return name in awaited_members(self.records)
 
+    def is_erased(self, holder: DiskId) -> bool:
+        """Return whether a disk's member has returned without it, and without handing it over."""
+        name, disk = holder
+        claim = self._members.claims.get(name)
+        return claim is not None and disk < claim.directory_epoch
+
     def status_rows(self) -> tuple[LostPartitions, ...]:
         """Return the open losses, grouped by their holders and state."""
         groups: dict[LostPartitions, set[int]] = {}
@@ -95,7 +104,7 @@ class Losses:
 
     def _describe(self, loss: Loss) -> LostPartitions:
         """Return the status row of a loss, without its partition."""
-        present = len(loss.returned)
+        present, forgotten = len(loss.returned), 0
         awaited: list[NodeId] = []
         for name, disk in loss.outstanding:
             claim = self._members.claims.get(name)
@@ -103,15 +112,18 @@ class Losses:
                 continue
             if self._members.is_alive(name):
                 present += 1
+            elif claim.is_forcibly_removed:
+                forgotten += 1
             else:
                 awaited.append(name)
         state: LossState = "lost"
         if present >= loss.needed:
             state = "returning"
-        elif present + len(awaited) >= loss.needed:
+        elif awaited and present + forgotten + len(awaited) >= loss.needed:
             state = "unreachable"
         holders = _sorted_names(name for name, _ in loss.outstanding)
-        return LostPartitions((), state, holders, _sorted_names(awaited))
+        is_certain = loss.started_empty and not present and not awaited
+        return LostPartitions((), state, holders, _sorted_names(awaited), is_certain)
 
     # --- creating and merging records ---------------------------------------------------------
 
@@ -120,22 +132,22 @@ class Losses:
         unavailable = {disk for disk in unavailable if not self._was_drained_earlier(disk)}
         needed = len(unavailable) - self._placement.ring.replicas + 1
         if needed >= 1:
-            self._record(partition, tuple(sorted(unavailable)), needed)
+            self.record(replace(self._new_loss(partition, unavailable, needed), started_empty=True))
 
-    def record_unread_keepers(
-        self, partitions: Iterable[int], keepers: set[DiskId], needed: int
-    ) -> None:
-        """Record losses that last until `needed` of the keepers have returned their data."""
-        holders = tuple(sorted(keepers))
+    def record_unread(self, partitions: Iterable[int], unread: set[DiskId], needed: int) -> None:
+        """Record losses that last until `needed` of the unread disks have returned their data."""
+        holders = tuple(sorted(unread))
         for partition in partitions:
-            known = self._by_partition.get(partition, {}).get(holders)
+            known = self._find(partition, holders)
             if known is None or not known.is_open or known.needed < needed:
-                self._record(partition, holders, needed)
+                self.record(self._new_loss(partition, unread, needed))
 
     def record_empty_master(self, old_disk: DiskId) -> None:
         """Record the loss of every partition, because a master serves without its earlier data."""
+        had_only_replica = self._out.config.architecture.kind == "single"
         for partition in range(self._placement.ring.partitions):
-            self._record(partition, (old_disk,), needed=1)
+            loss = self._new_loss(partition, {old_disk}, needed=1)
+            self.record(replace(loss, started_empty=had_only_replica))
 
     def record_master_refilled(self, created_at_ms: int) -> None:
         """Close the losses of an empty master, which has merged data from before its wipe.
@@ -148,12 +160,52 @@ class Losses:
                 refilled.append(replace(loss, returned=loss.holders))
         self._publish(refilled)
 
-    def _record(self, partition: int, holders: DiskIds, needed: int) -> None:
+    def pending_loss(self, partition: int, unread: set[DiskId], needed: int) -> Loss:
+        """Return a loss to record later. It continues an open record of the same holders, so that
+        accepting that record also accepts this loss.
+        """
+        loss = self._new_loss(partition, unread, needed)
+        known = self._find(partition, loss.holders)
+        return replace(loss, serial=known.serial) if known is not None and known.is_open else loss
+
+    def _new_loss(self, partition: int, unread: set[DiskId], needed: int) -> Loss:
+        holders = tuple(sorted(unread))
         serial = self._out.now // MS
-        if earlier := self._by_partition.get(partition, {}).get(holders):
+        earlier = self._find(partition, holders)
+        if earlier is not None:
             serial = max(serial, earlier.serial + 1)
-        accepted = all(self._is_forgotten(name) for name, _ in holders)
-        self._publish([Loss(partition, holders, serial, needed, accepted=accepted)])
+        loss = Loss(partition, holders, serial, needed)
+        return replace(loss, accepted=self._is_given_up(loss))
+
+    def record(self, loss: Loss) -> None:
+        """Store and announce a loss. If its holders have a later record, the two are merged."""
+        known = self._find(loss.partition, loss.holders)
+        serial = loss.serial if known is None else max(loss.serial, known.serial)
+        self._publish([replace(loss, serial=serial)])
+        self._extend_to_fallback_writes()
+
+    def _extend_to_fallback_writes(self) -> None:
+        """Record a loss of every partition if W of the missing disks are erased. With W = 1, that
+        would follow every replaced disk, so the loss then remains limited to the disk's partitions.
+        """
+        quorum = self._out.config.data.write_quorum
+        if quorum == 1 or not self._placement.uses_fallbacks:
+            return
+        missing = {disk for loss in self._open_losses() for disk in loss.outstanding}
+        erased = set(filter(self.is_erased, missing))
+        needed = len(erased) - quorum + 1
+        if needed < 1:
+            return
+        holders = tuple(sorted(erased))
+        losses: list[Loss] = []
+        for partition in range(self._placement.ring.partitions):
+            known = self._find(partition, holders)
+            if known is None or not (known.is_open or known.accepted):
+                losses.append(self._new_loss(partition, erased, needed))
+        self._publish(losses)
+
+    def _find(self, partition: int, holders: DiskIds) -> Loss | None:
+        return self._by_partition.get(partition, {}).get(holders)
 
     def merge(self, losses: tuple[Loss, ...]) -> None:
         """Merge records from a peer or from this node's disk."""
@@ -202,9 +254,10 @@ class Losses:
             outstanding = loss.outstanding
             if returned := tuple(disk for disk in outstanding if self._has_returned(loss, disk)):
                 changes.append(replace(loss, returned=returned))
-            elif all(self._is_forgotten(name) for name, _ in outstanding):
+            elif self._is_given_up(loss):
                 changes.append(replace(loss, accepted=True))
         self._publish(changes)
+        self._extend_to_fallback_writes()
         self._remember_awaited_disks()
         if self._must_save:
             self.save()
@@ -231,6 +284,14 @@ class Losses:
     def _is_forgotten(self, name: NodeId) -> bool:
         claim = self._members.claims.get(name)
         return claim is not None and claim.is_forcibly_removed
+
+    def _is_given_up(self, loss: Loss) -> bool:
+        """Return whether an operator has forgotten the holders whose return would end a loss. They
+        count as read once no other holder can return.
+        """
+        remaining = [disk for disk in loss.outstanding if not self._is_forgotten(disk[0])]
+        is_enough = len(loss.holders) - len(remaining) >= loss.needed
+        return is_enough and all(map(self.is_erased, remaining))
 
     def _has_returned(self, loss: Loss, holder: DiskId) -> bool:
         """Return whether this node knows that a holder's data has reached the owners."""

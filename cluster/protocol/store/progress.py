@@ -75,6 +75,8 @@ class PartitionTransfer(Struct):
     """Members that have sent all pages of an incomplete replica. They send data again only when
     their replica is complete.
     """
+    damaged_sources: set[NodeId] = field(default_factory=set[NodeId])
+    """Members whose replica was incomplete because of a corrupt record."""
     unresponsive: set[NodeId] = field(default_factory=set[NodeId])
     """Sources that failed to respond to a page request. Other sources are tried first."""
     progress: dict[NodeId, SourceProgress] = field(default_factory=dict[NodeId, SourceProgress])

@@ -19,7 +19,7 @@ key might exist.
 
 Even those responses prove nothing in two cases, in which the read fails with "not known":
 
-- The partition has an open loss (`cluster.protocol.store.losses`), so its owners started without its keys. An
+- The partition has an open loss (`cluster.protocol.store.losses`), so its owners might lack some keys. An
   owner reports its own record in its response, because the coordinator might not have it yet.
 - W or more members are unreachable, and this process hasn't known all of them to be running
   (`Membership.seen_alive`). They might have been the whole cluster while this node was down. This
@@ -72,7 +72,7 @@ from cluster.values.members import ALIVE, NOBODY, SUSPECT, NodeId
 NOT_KNOWN: Final = "not known"
 """Error code of a request that found no record of a key, but has no evidence that none exists."""
 PARTITION_LOST: Final = (
-    "the key might exist: its partition has lost its data. Run `masterless status`, which shows how "
+    "the key might exist: its partition might have lost data. Run `masterless status`, which shows how "
     "to restore the data or accept the loss"
 )
 
@@ -119,10 +119,11 @@ class Reads:
 
     def read_own_replica(self, number: int, partition: int, key: bytes) -> ReplicaValue:
         """Return this node's response to the read `number`."""
+        versions = self._replica.read(partition, key)  # A corrupt record changes `receiving`.
         receiving = partition in self.receiving or self._members.is_waiting
         return ReplicaValue(
             number,
-            self._replica.read(partition, key),
+            versions,
             receiving,
             owner=self._placement.owns(partition) and not self.is_lost(partition),
             awaits_absent=receiving and self.awaits_absent(partition),

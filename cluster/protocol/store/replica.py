@@ -82,6 +82,9 @@ class RecordCache:
         self._added_keys: dict[int, int] = {}
         """Number of keys that the current input has added minus those that it has dropped, by partition."""
         self.on_change: OnChange = lambda _partition, _key, _old, _new: None
+        self.on_corruption: Callable[[int], None] = lambda _partition: None
+        """Callback that receives a partition during the read that finds a corrupt record in it."""
+        self._corrupt_counts: dict[int, int] = {}
 
     def clear(self) -> None:
         """Clear the cache for a new input. The previous input's writes are now visible in storage."""
@@ -124,10 +127,23 @@ class RecordCache:
         if cache_key in self.held:
             return self.held[cache_key]
         record = self.held[cache_key] = self._records.load(partition, key)
+        if record is None:
+            self._notice_corruption(partition)
         return record
+
+    def count_corrupt_found(self, partition: int) -> int:
+        return self._records.count_corrupt_found(partition)
+
+    def _notice_corruption(self, partition: int) -> None:
+        """Report new corruption at once, because `CorruptionFound` would arrive after the response."""
+        count = self.count_corrupt_found(partition)
+        if count != self._corrupt_counts.get(partition, 0):
+            self._corrupt_counts[partition] = count
+            self.on_corruption(partition)
 
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
         rows = self._records.scan(partition, after, bytes_max)
+        self._notice_corruption(partition)
         held = {key: record for (each, key), record in self.held.items() if each == partition}
         if not held:
             return rows
@@ -148,7 +164,9 @@ class RecordCache:
     def leaf(
         self, partition: int, leaf: int, leaves: int, after: bytes, bytes_max: int
     ) -> list[tuple[bytes, Record]]:
-        return self._records.leaf(partition, leaf, leaves, after, bytes_max)
+        rows = self._records.leaf(partition, leaf, leaves, after, bytes_max)
+        self._notice_corruption(partition)
+        return rows
 
     def hints(self) -> Iterator[StoredHint]:
         """Return all stored hints. The node reads them once at startup."""

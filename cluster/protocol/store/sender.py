@@ -1,16 +1,18 @@
 """The sending side of partition transfers. `cluster.protocol.store.transfer` is the receiving side.
 
-A corrupt record reads as absent, so a transfer omits it. The key has one replica fewer until it is
-repaired.
+A corrupt record reads as absent, and a repair from one stale replica would hide that it had a later write.
+Its partition is therefore *damaged*, and counts as incomplete until this node has fetched it again.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Final
+
+import msgspec
 
 from cluster.config import DataConfig
-from cluster.protocol.effects import Records
-from cluster.protocol.membership.absences import off_ring_keepers
+from cluster.protocol.effects import PutMeta, Records
 from cluster.protocol.membership.holders import PartitionHolders
 from cluster.protocol.membership.membership import Membership
 from cluster.protocol.messages import Fetch, FetchPage
@@ -18,8 +20,12 @@ from cluster.protocol.outbox import Outbox
 from cluster.protocol.records.versions import Record
 from cluster.protocol.store.placement import Placement
 from cluster.protocol.store.ring import Ring
+from cluster.util.undecodable import decode_or_none
 from cluster.values.losses import Loss
 from cluster.values.members import NodeId
+
+DAMAGED_KEY: Final = "damaged"
+"""Metadata key of the damaged partitions."""
 
 
 class TransferSource:
@@ -52,17 +58,29 @@ class TransferSource:
         self._records = records
         self.complete: set[int] = set(range(placement.ring.partitions))
         """Partitions that this node owns and has completely."""
+        self.damaged: set[int] = set()
+        """Partitions that this node owns, and that are incomplete because of a corrupt record."""
         self._successors: dict[int, set[NodeId]] = {}
         """For each partition that was complete when this node lost it, the nodes that have owned it
         ever since.
         """
         self.holders = PartitionHolders(members)
         self.losses_of: Callable[[int], tuple[Loss, ...]] = lambda _partition: ()
-        """Callback that returns the records of times when a partition started empty."""
+        """Callback that returns the records of a partition's losses."""
 
     def restore_complete_partitions(self, partitions: tuple[int, ...]) -> None:
         """Restore the set of complete partitions that was saved before a restart."""
-        self.complete = set(partitions) & set(self._placement.owned_partitions())
+        self.damaged = self._load_damaged()
+        self.complete = (set(partitions) - self.damaged) & set(self._placement.owned_partitions())
+
+    def _load_damaged(self) -> set[int]:
+        return set(decode_or_none(self._records.meta(DAMAGED_KEY), tuple[int, ...]) or ())
+
+    def damage_disk_writes(self) -> tuple[PutMeta, ...]:
+        """Return the disk write that saves `damaged`, if it has changed."""
+        if self.damaged == self._load_damaged():
+            return ()
+        return (PutMeta(DAMAGED_KEY, msgspec.msgpack.encode(sorted(self.damaged))),)
 
     def mark_all_incomplete(self) -> None:
         """Mark every partition as incomplete, because this node might have missed writes."""
@@ -112,12 +130,12 @@ class TransferSource:
             return
         partition = fetch.partition
         refused = ""
-        is_complete = self.has_full_partition_for(partition, requester)
+        is_wanted = not fetch.only_if_complete or self.has_full_partition_for(partition, requester)
         rows: list[tuple[bytes, Record]] = []
         last, total = True, 0
         if fetch.digest != ring.digest:
             refused = f"{self._out.name} to use the same ring"
-        elif partition < ring.partitions and (is_complete or not fetch.only_if_complete):
+        elif partition < ring.partitions and is_wanted:
             total = self._records.keys(partition)
             if total:
                 limit = self._config.transfer_page_bytes
@@ -126,7 +144,8 @@ class TransferSource:
             if rows and (fetch.after or len(rows) < total):
                 last = not self._records.scan(partition, rows[-1][0], 1)
         records = tuple((key, record.versions) for key, record in rows)
-        might_lack_writes = not is_complete or bool(off_ring_keepers(self._members))
+        # The scan can have found a corrupt record.
+        is_complete = self.has_full_partition_for(partition, requester)
         page = FetchPage(
             fetch.number,
             partition,
@@ -136,7 +155,8 @@ class TransferSource:
             refused,
             total,
             disk=self._members.own_claim.disk,
-            holders=self.holders.of(partition) if might_lack_writes and not refused else (),
+            holders=() if refused else self.holders.of(partition),
             losses=self.losses_of(partition),
+            is_damaged=partition in self.damaged,
         )
         self._members.send(requester, page)

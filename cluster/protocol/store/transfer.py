@@ -7,7 +7,7 @@ which replicas are complete. The new owner queries the other owners first, and t
 member. There might not be enough complete replicas, for example in a new cluster, or when two of
 three owners are replaced at once under different membership views. In that case, the transfer
 finishes when it has merged from every other owner and every live member. The `losses` module
-decides whether such a partition has lost its data.
+describes when such a partition might have lost writes.
 
 At most `transfers_parallel` transfers run at a time, limited to `transfer_bytes_per_s`. A blocked
 transfer reports what it is waiting for. If a source fails, the transfer starts on another source,
@@ -62,6 +62,7 @@ from cluster.protocol.store.progress import (
 from cluster.protocol.store.replica import Replica
 from cluster.protocol.store.ring import Ring
 from cluster.protocol.store.sender import TransferSource
+from cluster.protocol.store.unread_holders import UnreadHolders
 from cluster.values.losses import DiskId, Loss
 from cluster.values.members import NOBODY, Claim, NodeId
 from cluster.values.snapshot import LostPartitions, TransferRow
@@ -128,6 +129,7 @@ class Transfers:
         self.source = TransferSource(out, config, members, placement, records)
         self.holders = self.source.holders
         self.losses = Losses(out, members, placement)
+        self.unread_holders = UnreadHolders(members, self.losses)
         self.source.losses_of = self.losses.of
         self._transfers: dict[int, PartitionTransfer] = {}
         self._cancelled: set[int] = set()
@@ -166,22 +168,26 @@ class Transfers:
             self._cancelled = set(msgspec.msgpack.decode(blob, type=tuple[int, ...]))
         self.reconcile_with_ring(after_restart=True)
 
-    def restore_history(self, holders: SavedHolders, losses: tuple[Loss, ...]) -> None:
+    def restore_history(
+        self, holders: SavedHolders, losses: tuple[Loss, ...], pending_losses: tuple[Loss, ...]
+    ) -> None:
         """Restore the holders and the losses that were saved before a restart."""
         self.holders.restore(holders)
         self.holders.set_owners(self._placement.ring.owners)
         self.losses.merge(losses)
+        self.unread_holders.restore(pending_losses)
 
     def _load_progress(self, partition: int) -> StoredTransfer | None:
-        """Load a partition's saved transfer state. Return None if there is none, or if it is for
-        another ring.
+        """Load a partition's saved transfer state. Return None if there is none, if it is for
+        another ring, or if it might precede a corruption.
         """
         blob = self._records.meta(_progress_meta_key(partition))
         if not blob:
             return None
         self._stored.add(partition)
         saved = msgspec.msgpack.decode(blob, type=StoredTransfer)
-        return saved if saved.digest == self._placement.ring.digest else None
+        is_current = saved.digest == self._placement.ring.digest
+        return saved if is_current and partition not in self.source.damaged else None
 
     def obsolete_progress_deletions(self) -> tuple[PutMeta, ...]:
         """Return the disk writes that delete the saved progress of transfers that have ended.
@@ -201,10 +207,39 @@ class Transfers:
         self._alone = self._placement.is_only_member()
         self.source.mark_all_incomplete()
         self.holders.clear()
+        self.unread_holders.clear()
         if has_left and self._out.config.ring.replicas == 1:
             # This node can own a partition again before it has met the disk with the only replica.
             self.holders.add_members_as_holders(self._placement.ring.partitions)
         for partition in list(self._transfers):
+            self._remove_transfer(partition)
+        self.reconcile_with_ring()
+
+    def mark_damaged(self, partition: int) -> None:
+        """Stop counting this node's replica of a partition, because a read has just found a corrupt
+        record. That fact becomes durable before any write that could replace the record.
+        """
+        if not self._placement.uses_fallbacks or self._out.config.ring.replicas == 1:
+            return  # No transfer could find another replica.
+        self.source.on_copy_dropped(partition)
+        if self._placement.owns(partition):
+            self.source.complete.discard(partition)
+            self.source.damaged.add(partition)
+            self.receiving.add(partition)
+            self._save_damage()
+
+    def _save_damage(self) -> None:
+        if writes := self.source.damage_disk_writes():
+            self._out.persist_or_repeat(writes, self._save_damage)
+
+    def fetch_again(self, partition: int) -> None:
+        """Start the transfer of a damaged partition from scratch. A running transfer might already
+        have passed the corrupt record.
+        """
+        self.mark_damaged(partition)
+        if partition not in self.source.damaged:
+            return
+        if partition in self._transfers:
             self._remove_transfer(partition)
         self.reconcile_with_ring()
 
@@ -256,6 +291,7 @@ class Transfers:
         """
         complete = self.source.complete
         incomplete = {p for p in self._placement.owned_partitions() if p not in complete}
+        self.source.damaged &= incomplete
         if self.unproven:
             self.unproven.intersection_update(self._placement.owned_partitions())
         for partition, transfer in list(self._transfers.items()):
@@ -312,12 +348,14 @@ class Transfers:
         if digest != self._placement.ring.digest or claim is None or claim.epoch != epoch:
             return
         self.holders.mark_filled(name)
+        self.unread_holders.mark_returned((name, claim.disk))
         if not self.receiving:
             self.holders.mark_filled(self._out.name)
 
     def on_member_updated(self, claim: Claim, old: Claim | None) -> None:
         """Update the holders of partitions after a change to a member's state or disk."""
         self.holders.on_member_updated(claim)
+        self.unread_holders.review()
         if old is None or claim.disk <= (old.disk or old.epoch):
             return
         self.source.on_disk_replaced(claim.name)
@@ -531,6 +569,8 @@ class Transfers:
             transfer.waited = 0
         self.losses.merge(page.losses)
         transfer.holders[sender] = page.holders
+        if page.is_damaged:
+            transfer.damaged_sources.add(sender)
         if page.last and (claim := self._members.claims.get(sender)):
             transfer.fetched_disks.add((sender, page.disk or claim.disk))
         old_progress = transfer.current_progress
@@ -650,13 +690,16 @@ class Transfers:
         if transfer.only_drainers:
             return
         self._flag_possible_data_loss(transfer)
-        lost: tuple[LostPartitions, ...] = ()
-        if not transfer.merged:
+        earlier_losses = self.losses.records
+        if not (transfer.merged or self._count_damaged_replicas(transfer)):
             self._record_empty_start(transfer)
+        self._record_unread_quorum(transfer)
         has_unread_keepers = self._record_unread_keepers(transfer)
-        if has_unread_keepers or not transfer.merged:
+        lost: tuple[LostPartitions, ...] = ()
+        if has_unread_keepers or not transfer.merged or self.losses.records != earlier_losses:
             lost = self.losses.status_rows()
         self.receiving.discard(transfer.partition)
+        self.source.damaged.discard(transfer.partition)
         self.source.complete.add(transfer.partition)
         self._out.emit(PartitionFilled(transfer.partition, len(self.receiving), lost))
         self._out.set_timer(("remember",), self._out.now + self._config.transfer_retry_us)
@@ -673,6 +716,36 @@ class Transfers:
         unavailable = holders - transfer.fetched_disks - {own_disk}
         self.losses.record_empty_start(transfer.partition, unavailable)
 
+    def _record_unread_quorum(self, transfer: PartitionTransfer) -> None:
+        """Record which unread holders might have every replica of a write."""
+        partition, quorum = transfer.partition, self._config.write_quorum
+        # The ring has fewer replicas after a removal, but the earlier writes had all of them.
+        has_enough_sources = len(transfer.merged) > self._out.config.ring.replicas - quorum
+        if has_enough_sources or not self._placement.uses_fallbacks:
+            return
+        holders = set(self.holders.of(partition)).union(*transfer.holders.values())
+        # A complete source has already accounted for its earlier disks.
+        unread = {d for d in holders - self._read_disks(transfer) if d[0] not in transfer.merged}
+        needed = len(unread) - quorum + 1
+        if needed >= 1:
+            self.unread_holders.add(self.losses.pending_loss(partition, unread, needed))
+        if damaged := self._count_damaged_replicas(transfer):
+            # A corrupt record is an erased replica that can't return.
+            needed = min(len(unread), needed + damaged)
+            if needed >= 1:
+                self.losses.record_unread((partition,), unread, needed)
+
+    def _count_damaged_replicas(self, transfer: PartitionTransfer) -> int:
+        is_own_damaged = transfer.partition in self.source.damaged
+        return len(transfer.damaged_sources - transfer.merged) + is_own_damaged
+
+    def _read_disks(self, transfer: PartitionTransfer) -> set[DiskId]:
+        """Return the disks whose data for the partition this node now has."""
+        claims = self._members.claims
+        read = {(self._out.name, self._members.own_claim.disk), *transfer.fetched_disks}
+        # A restart keeps only the names of the merged sources.
+        return read.union((name, claims[name].disk) for name in transfer.merged if name in claims)
+
     def _record_unread_keepers(self, transfer: PartitionTransfer) -> bool:
         """Record a loss if members outside the ring might have the only remaining replica of a write.
         Return whether that is the case.
@@ -680,13 +753,7 @@ class Transfers:
         has_enough_sources = len(transfer.merged) >= self._selector.count_sources_wanted()
         if has_enough_sources or not self._placement.uses_fallbacks:
             return False
-        claims = self._members.claims
-        read: set[DiskId] = {
-            (self._out.name, self._members.own_claim.disk),
-            *transfer.fetched_disks,
-        }
-        # A restart keeps only the names of the merged sources.
-        read.update((name, claims[name].disk) for name in transfer.merged if name in claims)
+        read = self._read_disks(transfer)
         keepers = {(claim.name, claim.disk) for claim in off_ring_keepers(self._members)} - read
         unread = (
             keepers.union(self.holders.of(transfer.partition), *transfer.holders.values()) - read
@@ -697,10 +764,10 @@ class Transfers:
         if needed < 1:
             return False
         partitions: Iterable[int] = (transfer.partition,)
-        if any(name in claims and disk < claims[name].directory_epoch for name, disk in unread):
+        if any(map(self.losses.is_erased, unread)):
             # As fallback nodes, a keeper and an erased disk can have shared a write of any partition.
             partitions = range(self._placement.ring.partitions)
-        self.losses.record_unread_keepers(partitions, keepers, needed)
+        self.losses.record_unread(partitions, keepers, needed)
         return True
 
     def _flag_possible_data_loss(self, transfer: PartitionTransfer) -> None:

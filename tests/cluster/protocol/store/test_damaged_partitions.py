@@ -1,0 +1,115 @@
+"""Tests of the rule that a corrupt record makes its partition incomplete until it is fetched again."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.protocol.messages import (
+    DeleteRequest,
+    Fetch,
+    FetchPage,
+    GetRequest,
+    PutRequest,
+    ReadResponse,
+    Refusal,
+    ReplicaRead,
+    ReplicaValue,
+    ReplicaWrite,
+    WriteResponse,
+)
+from cluster.protocol.store.ring import partition_of
+from cluster.values.members import NodeId
+from tests.cluster.protocol.store.loss_trials import PARTITIONS, WrittenWorld
+from tests.support.scripted import KEY, OLD, B, C, ScriptedNode
+
+
+def with_corrupt_record() -> ScriptedNode:
+    """Return an owner of `KEY` that has yet to find that its record is corrupt."""
+    node = ScriptedNode()
+    node.store(OLD)
+    assert node.disk.try_corrupt_record(0, KEY)
+    return node
+
+
+def corrupt(world: WrittenWorld, name: str, key: bytes) -> None:
+    assert world.hosts[NodeId(name)].disk.try_corrupt_record(partition_of(key, PARTITIONS), key)
+
+
+def test_read_that_finds_the_corruption_does_not_count():
+    node = with_corrupt_record()
+    node.receive(B, ReplicaRead(1, 0, KEY))
+    assert node.expect(ReplicaValue, B).receiving
+
+
+def test_page_that_omits_a_corrupt_record_is_not_complete():
+    node = with_corrupt_record()
+    node.receive(B, Fetch(1, 0, node.core.placement.ring.digest, b""))
+    page = node.expect(FetchPage, B)
+    assert (page.complete, page.is_damaged) == (False, True)
+
+
+def test_partition_stays_incomplete_after_a_repair_and_a_restart_until_it_is_fetched():
+    node = with_corrupt_record()
+    node.receive(B, ReplicaWrite(0, 0, KEY, OLD))
+    node.sends(Fetch)
+    node.restart()
+    for source in (B, C):
+        assert node.core.transfers.receiving == {0}
+        number = node.expect(Fetch, source).number
+        node.receive(source, FetchPage(number, 0, (), last=True, complete=True))
+    node.fire("remember")
+    node.restart()
+    assert not node.core.transfers.receiving
+
+
+def test_second_corruption_restarts_the_transfer():
+    node = with_corrupt_record()
+    node.receive(B, ReplicaRead(1, 0, KEY))
+    node.receive(B, FetchPage(node.expect(Fetch, B).number, 0, ((KEY, OLD),), True, True))
+    node.now += node.config.data.transfer_retry_us
+    node.fire("transfers")
+    assert node.recipients(Fetch) == [C]
+    assert node.disk.try_corrupt_record(0, KEY)
+    node.receive(B, ReplicaRead(2, 0, KEY))
+    assert node.recipients(Fetch) == [B]
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.parametrize("size", [3, 5])
+def test_key_is_never_denied_while_its_intact_replica_is_absent(size):
+    world = WrittenWorld(size, 3)
+    key = b"payment"
+    damaged, intact, stale = world.owners_of(partition_of(key, PARTITIONS))
+    world.partition((damaged, intact), tuple(set(world.hosts) - {damaged, intact}))
+    world.run(4)
+    world.call(damaged, PutRequest(key, b"v"))
+    corrupt(world, damaged, key)
+    world.kill(intact)
+    world.kill(damaged)
+    world.heal()
+    world.rejoin(damaged)
+    for _ in range(20):  # The ring removes the intact replica in this time.
+        assert isinstance(world.call(stale, GetRequest(key)), Refusal)
+        world.run(1)
+    assert world.reported() == {partition_of(key, PARTITIONS)}
+    world.rejoin(intact)
+    world.until(lambda: not world.states(), 20)
+    response = world.call(stale, GetRequest(key))
+    assert isinstance(response, ReadResponse)
+    assert [sibling.value for sibling in response.versions.siblings] == [b"v"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_delete", [False, True])
+def test_key_whose_replicas_are_all_corrupt_can_be_written_and_deleted(is_delete):
+    world = WrittenWorld(3, 3)
+    _, key = world.keys[0]
+    for name in world.hosts:
+        corrupt(world, name, key)
+    world.call("n1", GetRequest(key))
+    world.run(1)
+    response = world.call("n1", DeleteRequest(key, {}) if is_delete else PutRequest(key, b"new"))
+    assert isinstance(response, WriteResponse)
+    assert response.outcome == "ok"
+    assert not world.reported()
