@@ -78,6 +78,20 @@ class WrittenWorld(World):
     def states(self) -> set[str]:
         return {row.state for node in self.live() for row in node.transfers.losses.status_rows()}
 
+    def certainly_lost(self) -> set[int]:
+        """Return the partitions that any node reports as certainly lost."""
+        rows = [row for node in self.live() for row in node.transfers.losses.status_rows()]
+        return {p for row in rows if row.is_certain for p in row.partitions}
+
+    def check_reports(self) -> None:
+        """Check that every missing key is reported. Only an erased disk justifies a further report."""
+        reported, missing = self.reported(), self.missing()
+        assert self.certainly_lost() <= missing <= reported, (reported, missing)
+        losses = self.live()[0].transfers.losses
+        for loss in losses.records:
+            if loss.is_open and loss.partition not in missing:
+                assert any(map(losses.is_erased, loss.holders)), loss
+
     def reported(self) -> set[int]:
         """Return the partitions that the nodes report as lost. All nodes must agree."""
         reports = [
@@ -106,7 +120,7 @@ def run_trial(seed: int) -> int:
                 world.run(rng.choice((0, 0.1, 2)))
         world.settle()
         _change_ring(world, rng)
-        _compare(world, seed)
+        world.check_reports()
         lossy_rounds += bool(world.missing())
     return lossy_rounds
 
@@ -126,7 +140,7 @@ def _fail(world: WrittenWorld, rng: Random, victims: list[str]) -> None:
     world.run(0.1)
     if rng.random() < 0.6:
         world.settle()
-        assert world.reported() == world.missing(), (world.reported(), world.missing())
+        world.check_reports()
         world.write_everywhere()
 
 
@@ -144,11 +158,6 @@ def _change_ring(world: WrittenWorld, rng: Random) -> None:
             pass
     world.settle()
     world.write_everywhere()
-
-
-def _compare(world: WrittenWorld, seed: int) -> None:
-    reported, missing = world.reported(), world.missing()
-    assert reported == missing, f"seed {seed}: reported {reported}, but {missing} lack keys"
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ from cluster.protocol.inputs import AcceptLossCommand, ForgetCommand, LeaveComma
 from cluster.values.losses import Loss, merge_losses
 from cluster.values.members import NodeId
 from tests.cluster.node.masters.small_cluster import Mastered
-from tests.cluster.protocol.store.loss_trials import WrittenWorld, run_trial
+from tests.cluster.protocol.store.loss_trials import PARTITIONS, WrittenWorld, run_trial
 
 REPLICAS = [1, 2, *(pytest.param(n, marks=pytest.mark.slow) for n in (3, 4, 5))]
 
@@ -45,7 +45,8 @@ def test_loss_is_reported_if_the_owners_return_empty_before_their_removal(replic
     world = WrittenWorld(replicas + 2, replicas)
     world.rejoin(*world.kill_owners(), wipe=True)
     world.settle()
-    assert world.reported() == world.missing() != set()
+    assert world.certainly_lost() == world.missing() != set()
+    assert world.reported() == (world.missing() if replicas == 1 else set(range(PARTITIONS)))
     assert world.states() == {"lost"}
 
 

@@ -28,7 +28,7 @@ def test_wiped_nodes_rejoin_the_survivors_and_report_the_loss(size: int, replica
     world, owners = wipe_owners_in_a_split(size, replicas)
     world.heal()
     world.settle()
-    assert world.reported() == world.missing() != set()
+    assert world.certainly_lost() == world.missing() != set()
     survivor = next(node for node in world.live() if node.name not in owners)
     assert set(survivor.members.replaced.member_names()) == set(owners)
 
