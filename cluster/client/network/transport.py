@@ -294,7 +294,8 @@ class Transport:
 
     def _open_socket(self, connection: HTTPConnection) -> None:
         connection.sock = open_blocking_socket(connection.host, connection.port, self._timeout_s)
-        connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if connection.sock.family != socket.AF_UNIX:  # An SSH route uses a Unix socket.
+            connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     def _open_tls_socket(self, connection: HTTPConnection, tls: ssl.SSLContext) -> None:
         names = names_to_verify(connection.host, connection.port)

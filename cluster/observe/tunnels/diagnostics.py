@@ -29,7 +29,7 @@ _ERRNOS: Final = {
 }
 _SSH_OPEN_FAILED: Final = re.compile(r"channel (\d+): open failed: ([^:]+):? ?(.*)")
 _SSH_CHANNEL_FREED: Final = re.compile(
-    r"debug1: channel (\d+): free: direct-tcpip: listening port \d+ for (\S+) port (\d+),"
+    r"debug1: channel (\d+): free: direct-tcpip: listening port -?\d+ for (\S+) port (\d+),"
 )
 _SSH_ROUTINE: Final = re.compile(
     r"debug\d: |OpenSSH_|Authenticated |Transferred: |Bytes per second|@@@|\s*$"
@@ -45,11 +45,9 @@ _SSH_FORWARD: Final = re.compile(rb"(?m)^(?:local|remote|dynamic)forward ")
 class SshLogParser:
     """The state of one `ssh -D` process, according to its log at the level DEBUG1."""
 
-    def __init__(self, port: int, on_message: Callable[[str], None]) -> None:
-        self.port = port
-        """The port of the SOCKS listener."""
+    def __init__(self, on_message: Callable[[str], None]) -> None:
         self.ready = asyncio.Event()
-        """Set when the login has succeeded, and the listener belongs to this process."""
+        """Set when the login has succeeded."""
         self.rejected = False
         """Whether the login needs the user, because the key or the host key was rejected."""
         self.failures: dict[HostPort, OSError] = {}
@@ -69,13 +67,10 @@ class SshLogParser:
                 self.failures.clear()
             self.failures[HostPort(freed[2], int(freed[3]))] = self._channels.pop(freed[1])
         elif line.startswith("debug1: Entering interactive session"):
-            if self.port:
-                self._messages = deque(maxlen=2)  # A banner doesn't explain a later failure.
+            self._messages = deque(maxlen=2)  # A banner doesn't explain a later failure.
             self.ready.set()
         elif not _SSH_ROUTINE.match(line):
             self.rejected |= bool(_SSH_REJECTED.search(line))
-            if line.endswith(f"cannot listen to port: {self.port}"):
-                self.port = 0
             self._messages.append(line.removeprefix("ssh: ").strip("@ "))
             self._on_message(line)
 

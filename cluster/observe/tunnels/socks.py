@@ -7,9 +7,9 @@ import errno
 import os
 import socket
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 
-from python_socks import ProxyConnectionError, ProxyError, ProxyType
+from python_socks import ProxyError, ProxyType
 from python_socks.async_.asyncio import Proxy
 
 from cluster.observe.tunnels.options import AddressMap, HostPort
@@ -25,12 +25,26 @@ _GREETING: Final = b"\x05\x01\x00"
 _ACCEPTED: Final = b"\x05\x00"
 
 
+class _OpenConnection(Proxy):
+    """The first hop of a chain of proxies, through which the library uses an existing socket."""
+
+    def __init__(self, sock: socket.socket) -> None:
+        super().__init__(ProxyType.SOCKS5, "", 0)
+        self._socket = sock
+
+    async def connect(self, *_arguments: Any, **_options: Any) -> socket.socket:
+        return self._socket
+
+
 class SocksTunnel(Tunnel):
     """A route through a SOCKS5 proxy that needs no password."""
 
     def __init__(self, proxy: HostPort, address_map: AddressMap, name: str = "") -> None:
         super().__init__(address_map, name or f"the SOCKS proxy at {proxy}")
         self._proxy = proxy
+
+    async def _open_proxy_socket(self) -> socket.socket:
+        return await Tunnel._dial(self, self._proxy)
 
     async def _probe(self) -> None:
         try:
@@ -44,7 +58,7 @@ class SocksTunnel(Tunnel):
     async def _check_handshake(self) -> None:
         """Check that the server is a usable proxy. The library's errors don't distinguish this."""
         try:
-            with await Tunnel._dial(self, self._proxy) as sock:
+            with await self._open_proxy_socket() as sock:
                 await self._loop.sock_sendall(sock, _GREETING)
                 reply = await self._loop.sock_recv(sock, len(_ACCEPTED))
         except UnicodeError:
@@ -55,15 +69,15 @@ class SocksTunnel(Tunnel):
             raise RouteError("the server is not a SOCKS5 proxy, or it requires a password")
 
     async def _connect_via_proxy(self, target: HostPort) -> socket.socket:
-        proxy = Proxy(ProxyType.SOCKS5, self._proxy.host, self._proxy.port or 0, rdns=True)
         try:
-            sock = await proxy.connect(target.host, target.port or 0)
-        except ProxyConnectionError as error:
-            raise RouteError(os.strerror(error.errno or errno.ECONNREFUSED)) from None
+            connection = _OpenConnection(await self._open_proxy_socket())
+        except OSError as error:
+            raise RouteError(error.strerror or str(error)) from None
+        proxy = Proxy(ProxyType.SOCKS5, "", 0, rdns=True, forward=connection)
+        try:
+            return await proxy.connect(target.host, target.port or 0)
         except (ValueError, OverflowError):
             raise OSError(-1, "invalid host name or port") from None
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        return sock
 
     async def _dial(self, target: HostPort) -> socket.socket:
         try:

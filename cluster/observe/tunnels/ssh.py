@@ -1,21 +1,22 @@
-"""The route through the user's own `ssh`, which serves as a SOCKS proxy on a loopback port.
+"""The route through the user's own `ssh`, which serves as a SOCKS proxy.
 
-`ClearAllForwardings` suppresses the forwards in the user's configuration, but also removes `-D`. If
-there are such forwards, the SOCKS listener is therefore added after the login, through a control
-socket that exists only until then.
+The proxy listens on a Unix socket in a private directory, because every local user could connect to
+a loopback port. `ClearAllForwardings` suppresses the forwards in the user's configuration, but also
+removes `-D`. If there are such forwards, a second `ssh` without that configuration therefore serves the
+proxy, over the connection of the first.
 """
 
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import re
 import socket
-import sys
 from collections.abc import Callable
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack, ExitStack, suppress
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import TemporaryDirectory, gettempdir
 from typing import Final
 
 from cluster.observe.tunnels.diagnostics import SshLogParser, has_forwards, uses_proxy
@@ -30,27 +31,28 @@ _OPTIONS: Final = (
     "ControlPath=none",  # A shared master would keep the listener and the log.
     "ControlMaster=yes",  # Without a path, this only turns off Nagle's algorithm.
     "ClearAllForwardings=no",
-    "ExitOnForwardFailure=no",  # Another session might have the ports of the user's configuration.
+    "ExitOnForwardFailure=yes",
 )
 _STAY_IN_FOREGROUND: Final = "-oForkAfterAuthentication=no"
 """An option that OpenSSH has since version 8.7."""
-_CONTROL_PATH: Final = re.compile(r"[\w/.+-]{1,85}", re.ASCII)
-"""A path that `ssh` doesn't expand, and that fits a socket address with the suffix that it adds."""
+_SOCKET_PARENT: Final = re.compile(r"/[\w/.+-]{1,60}", re.ASCII)
+"""A directory whose path `ssh` doesn't expand, and which leaves room for the rest of a socket address."""
 _LOGGED_HOST_CHARS: Final = 100
 LOG_WAITS: Final = 50
 LOG_WAIT_S: Final = 0.01
+BACKLOG_WAIT_S: Final = 0.01
 
 
 class SshTunnel(SocksTunnel):
     """A route through one `ssh` process, which is replaced if the connection fails."""
 
     def __init__(self, server: SshServer, address_map: AddressMap) -> None:
-        super().__init__(
-            HostPort("127.0.0.1"), address_map, f"the SSH connection to {server.address}"
-        )
+        super().__init__(server.address, address_map, f"the SSH connection to {server.address}")
+        self._socket_path = ""
+        """The Unix socket of the current session's proxy."""
         self._server = server
         self._options = [f"-o{option}" for option in _OPTIONS]
-        self._log = SshLogParser(0, lambda _line: None)
+        self._log = SshLogParser(lambda _line: None)
         self._session: asyncio.Task[None] | None = None
         self._configuration = b""
         """The user's settings for the server, as `ssh -G` prints them."""
@@ -78,6 +80,18 @@ class SshTunnel(SocksTunnel):
             raise RouteError(self._log.failure_reason)
         await super()._probe()
 
+    async def _open_proxy_socket(self) -> socket.socket:
+        with ExitStack() as cleanup:
+            sock = cleanup.enter_context(socket.socket(socket.AF_UNIX))
+            sock.setblocking(False)
+            # Unlike TCP, a Unix socket doesn't repeat the attempt if the listener's backlog is full.
+            while (code := sock.connect_ex(self._socket_path)) == errno.EAGAIN:  # noqa: ASYNC110
+                await asyncio.sleep(BACKLOG_WAIT_S)
+            if code:
+                raise OSError(code, os.strerror(code))
+            cleanup.pop_all()
+        return sock
+
     async def _reconnect(self) -> None:
         """Keep the old connection if it responds again, because a new login might need a prompt."""
         with suppress(RouteError):
@@ -100,17 +114,10 @@ class SshTunnel(SocksTunnel):
     async def _start_session(
         self, directory: Path, show_message: Callable[[str], None] | None, *, has_terminal: bool
     ) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as reserved:
-            port = reserved.getsockname()[1]
         log = SshLogParser(
-            port,
-            lambda line: None if not show_message or log.ready.is_set() else show_message(line),
+            lambda line: None if not show_message or log.ready.is_set() else show_message(line)
         )
-        is_first, listener = show_message is not None, ["-D", f"127.0.0.1:{port}"]
-        arguments = ["ssh", "-N", "-T", *listener]
-        if control := self._control_path(directory, warn=is_first):
-            # The first value of an option applies.
-            arguments += ["-S", control, "-oClearAllForwardings=yes", "-oControlPersist=no"]
+        is_first, arguments = show_message is not None, ["ssh", "-N", "-T"]
         guard = PromptGuard(directory)
         variables = None if has_terminal else guard.install(may_ask_user=is_first)
         is_unguarded = not (has_terminal or guard.can_run)
@@ -119,37 +126,44 @@ class SshTunnel(SocksTunnel):
             raise RouteError(f"to use a jump host without a prompt, {step}", retryable=False)
         if is_unguarded or not is_first:
             arguments.append("-oBatchMode=yes")
-        arguments += [*self._options, *self._destination()]
         async with AsyncExitStack() as stack:
+            sockets = Path(stack.enter_context(_socket_directory()))
+            control, proxy = str(sockets / "ssh"), str(sockets / "socks")
+            if hides_forwards := has_forwards(self._configuration):
+                # The first value of an option applies.
+                arguments += ["-S", control, "-oClearAllForwardings=yes", "-oControlPersist=no"]
+            else:
+                arguments += ["-D", proxy]
+            arguments += [*self._options, *self._destination()]
             ssh = await stack.enter_async_context(
                 run_program(arguments, log.feed, interactive=is_first, variables=variables)
             )
             is_ready = await ssh.try_wait_while_running(log.ready)
             if not is_ready and (prompt := guard.unanswered_prompt()) is not None:
                 raise RouteError(f"the login needs a typed reply ({prompt})", retryable=False)
-            if not is_ready or not log.port:
+            if not is_ready:
                 raise RouteError(log.failure_reason, retryable=not log.rejected)
-            if control:
-                request = ("-F", os.devnull, "-S", control, "-O", "forward", *listener)
-                if (await _run_ssh(*request, *self._destination(), on_line=log.feed)).status != 0:
-                    raise RouteError(log.failure_reason)
+            if hides_forwards:
+                ssh = await self._start_proxy_over(control, proxy, log, stack)
             if self._session is not None:
                 self._session.cancel()
-            self._log, self._proxy = log, HostPort("127.0.0.1", port)
+            self._log, self._socket_path = log, proxy
             self._session = self._tasks.spawn(self._supervise(ssh, stack.pop_all()))
+        await asyncio.sleep(0)  # A task that is cancelled before it starts doesn't clean up.
 
-    def _control_path(self, directory: Path, *, warn: bool) -> str | None:
-        """Return the path of a control socket, if one is needed and possible."""
-        if not has_forwards(self._configuration):
-            return None
-        if _CONTROL_PATH.fullmatch(path := str(directory / "ssh")):
-            return path
-        if warn:
-            sys.stderr.write(
-                "warning: ssh also opens the port forwards in your SSH configuration. To prevent "
-                "that, set $TMPDIR to a short path, such as /tmp.\n"
-            )
-        return None
+    async def _start_proxy_over(
+        self, control: str, proxy: str, log: SshLogParser, stack: AsyncExitStack
+    ) -> Subprocess:
+        """Start an `ssh` that serves the proxy over the connection of a control socket, and ends with
+        that connection. `-O forward` would be simpler, but it rejects a Unix socket for `-D`.
+        """
+        arguments = ["ssh", "-F", os.devnull, "-S", control, "-O", "proxy", "-N", "-T", "-D", proxy]
+        arguments += ["-oLogLevel=DEBUG1", "-oExitOnForwardFailure=yes", *self._destination()]
+        log.ready.clear()
+        ssh = await stack.enter_async_context(run_program(arguments, log.feed))
+        if not await ssh.try_wait_while_running(log.ready):
+            raise RouteError(log.failure_reason)
+        return ssh
 
     async def _supervise(self, ssh: Subprocess, cleanup: AsyncExitStack) -> None:
         async with cleanup:
@@ -167,6 +181,12 @@ class SshTunnel(SocksTunnel):
                 return error
             await asyncio.sleep(LOG_WAIT_S)
         return RouteError("ssh closed the connection")
+
+
+def _socket_directory() -> TemporaryDirectory[str]:
+    """Create a directory that only this user can enter, at a path that `ssh` can use for sockets."""
+    parent = gettempdir() if _SOCKET_PARENT.fullmatch(gettempdir()) else "/tmp"
+    return TemporaryDirectory(prefix="masterless-", dir=parent)
 
 
 async def _run_ssh(

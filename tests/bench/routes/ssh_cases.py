@@ -83,14 +83,13 @@ def test_broken_route_blames_no_node_and_recovers(laptop: Laptop, sshd: Sshd, ou
     assert not [line for line in lines if "member-away" in line or "queries-refused" in line]
 
 
-def test_kill_leaves_no_process_and_listeners_are_local(laptop: Laptop) -> None:
+def test_kill_leaves_no_process_and_no_port_is_open(laptop: Laptop) -> None:
     with watching(laptop.start("status", REDIS, "--via", "ssh://inner", "--watch", "--json")) as output:  # fmt: skip
         output.wait_for(*FINE)
         # Expect three processes: the watchdog that stops ssh, ssh itself, and ssh for the jump
         # host.
         assert len(laptop_processes("ssh")) == 3
-        listeners = laptop.rig.run(laptop.command("ss", "-Hltn")).splitlines()
-        assert [line.split()[3].rpartition(":")[0] for line in listeners] == ["127.0.0.1"]
+        assert laptop.rig.run(laptop.command("ss", "-Hltn")) == ""
         # Without the link, the ssh process for the jump host can't shut down cleanly.
         laptop.cut_link()
     try:
@@ -99,14 +98,19 @@ def test_kill_leaves_no_process_and_listeners_are_local(laptop: Laptop) -> None:
         laptop.restore_link()
 
 
-def test_forwards_of_the_configuration_are_not_opened(laptop: Laptop) -> None:
+def test_forwards_of_the_configuration_are_not_opened(laptop: Laptop, sshd: Sshd) -> None:
     configuration = HOME / ".ssh/config"
     original = configuration.read_text()
     configuration.write_text(f"LocalForward 0.0.0.0:5432 n1:6379\n{original}")
     try:
         with watching(laptop.start("status", REDIS, "--via", "ssh://inner", "--watch", "--json")) as output:  # fmt: skip
             output.wait_for(*FINE)
-            assert "0.0.0.0:5432" not in laptop.rig.run(laptop.command("ss", "-Hltn"))
+            assert laptop.rig.run(laptop.command("ss", "-Hltn")) == ""
+            sshd.stop()
+            output.wait_for("route-failed")
+            sshd.start()
+            output.wait_for(*FINE)
+        assert codes(laptop.status("redis://n1:1", "--via", "ssh://bastion")) == (3, ["connection-refused/"])  # fmt: skip
     finally:
         configuration.write_text(original)
 

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
+import socket
 import termios
 import tty
+from pathlib import Path
 from unittest.mock import AsyncMock
 
 import pytest
@@ -46,13 +48,12 @@ class ScriptedSsh(ScriptedPrograms):
         if "-V" in command:
             finish(program, self.version_status)
             return
-        if "-G" in command or "-O" in command:
+        if "-G" in command:
             program.pipe_data_received(1, self.configuration)
             finish(program)
             return
-        port = command[command.index("-D") + 1].partition(":")[2]
         for line in self.lines:
-            print_error(program, line.format(port=port))
+            print_error(program, line)
         if LOGGED_IN not in self.lines:
             finish(program, 255)
 
@@ -99,18 +100,11 @@ async def test_connection_is_kept_if_it_responds_again_and_is_otherwise_ended(ss
         assert (ssh.running == [first]) == (error is None)
 
 
-async def test_login_fails_if_another_program_has_the_local_port(ssh):
-    ssh.lines = ("cannot listen to port: {port}", LOGGED_IN)
-    async with running(SshTunnel(SERVER, {})) as tunnel:
-        with pytest.raises(RouteError, match="cannot listen"):
-            await tunnel._establish()
-
-
 @pytest.mark.parametrize(
     ("url", "version_status", "ending"),
     [
         ("ssh://me@host.invalid:2222", 0, "-oForkAfterAuthentication=no -l me -p 2222"),
-        ("ssh://host.invalid", 255, "-oExitOnForwardFailure=no"),
+        ("ssh://host.invalid", 255, "-oExitOnForwardFailure=yes"),
     ],
 )
 async def test_ssh_gets_only_the_given_and_supported_options(ssh, url, version_status, ending):
@@ -136,7 +130,7 @@ async def test_user_sees_only_the_messages_before_the_login(ssh):
     ],
 )
 async def test_failed_connection_waits_for_its_reason_in_the_log(ssh, reason, number, blocked):
-    freed = "debug1: channel 2: free: direct-tcpip: listening port 1 for db port 7,"
+    freed = "debug1: channel 2: free: direct-tcpip: listening port -2 for db port 7,"
     async with running(SshTunnel(SERVER, {})) as tunnel:
         await tunnel._establish()
         lines = f"channel 2: open failed: {reason}\n{freed}"
@@ -146,7 +140,7 @@ async def test_failed_connection_waits_for_its_reason_in_the_log(ssh, reason, nu
 
 
 def test_failure_of_a_jump_host_is_reported_with_the_informative_message():
-    log = SshLogParser(1, lambda _line: None)
+    log = SshLogParser(lambda _line: None)
     log.feed("ssh: Could not resolve hostname jump")
     log.feed("Connection closed by UNKNOWN port 65535")
     assert log.failure_reason == "Could not resolve hostname jump"
@@ -210,23 +204,32 @@ async def test_watchdog_does_not_kill_the_process_id_of_a_program_that_has_exite
 
 
 def test_explanation_includes_the_lines_before_the_last():
-    log = SshLogParser(1, lambda _line: None)
+    log = SshLogParser(lambda _line: None)
     log.feed('Load key "id": bad permissions')
     log.feed(DENIED)
     assert log.failure_reason == f'Load key "id": bad permissions. {DENIED[:-1]}'
 
 
-@pytest.mark.parametrize("is_path_usable", [True, False])
-async def test_configured_forwards_are_suppressed_or_cause_a_warning(
-    ssh, is_path_usable, monkeypatch, tmp_path, capsys
+@pytest.mark.parametrize("configuration", [b"", b"user me\nlocalforward 5433 [db]:5432\n"])
+@pytest.mark.parametrize("folder", ["plain", "%h", "long" * 30])
+async def test_only_listener_is_a_socket_in_a_private_directory(
+    ssh, folder, configuration, monkeypatch, tmp_path
 ):
-    (unusable := tmp_path / "%h").mkdir()
-    monkeypatch.setattr("tempfile.tempdir", "/tmp" if is_path_usable else str(unusable))
-    ssh.configuration = b"user me\nremoteforward 5433 [db]:5432\n"
+    ssh.configuration = configuration
+    (tmp_path / folder).mkdir()
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path / folder))
     async with running(SshTunnel(SERVER, {})) as tunnel:
         await tunnel._establish()
-    assert ("-oClearAllForwardings=yes" in ssh.commands[2]) == is_path_usable
-    assert bool(capsys.readouterr().err) != is_path_usable
+        login, proxy = ssh.commands[2], ssh.commands[-1]
+        assert ("-oClearAllForwardings=yes" in login) == bool(configuration)
+        path = Path(proxy[proxy.index("-D") + 1])
+        assert "%" not in str(path)
+        assert path.parent.stat().st_mode & 0o777 == 0o700
+        with socket.socket(socket.AF_UNIX) as listener:
+            listener.bind(str(path))
+            listener.listen()
+            (await tunnel._open_proxy_socket()).close()
+    assert not path.parent.exists()
 
 
 @pytest.mark.real

@@ -152,7 +152,7 @@ async def test_mapping_to_another_member_is_named() -> None:
 
 
 def test_ssh_failures_are_attributed_to_their_own_addresses() -> None:
-    log = SshLogParser(1080, sys.stderr.write)
+    log = SshLogParser(sys.stderr.write)
     free = "debug1: channel {}: free: direct-tcpip: listening port 1080 for {} port 1, connect from"
     for line in (
         "channel 2: open failed: connect failed: Connection refused",
