@@ -339,10 +339,10 @@ class Driver:
             return
         self._waiting_since = self._waiting_since or time_us
         if time_us - self._waiting_since >= WAIT_WARNING_US:
-            self._warn_once(
-                f"this node is out of service, because {report.rejoin_wait}. Start those nodes, or "
-                "correct --join."
-            )
+            advice = "Start those nodes, or correct --join"
+            if any(other.has_same_members for other in report.other_clusters):
+                advice = "Run `masterless status`"
+            self._warn_once(f"this node is out of service, because {report.rejoin_wait}. {advice}.")
 
     def _halt(self, halt: Halt) -> None:
         if self.halted.done():

@@ -7,6 +7,10 @@ A `masterless` node with an empty data directory serves and stores nothing until
 
 A node without `--join` founds a cluster, and doesn't wait. A node that has left starts with an empty
 directory, and waits for the members that it remembers. The wait is on disk, so a restart doesn't end it.
+
+An empty cluster can learn only later of another cluster with the same members, whose keys it would report
+as absent. In every architecture, its nodes then serve nothing until an operator has merged the clusters
+or accepted the loss (`cluster.protocol.membership.other_clusters`).
 """
 
 from __future__ import annotations
@@ -20,6 +24,7 @@ from cluster.protocol.membership.membership import Membership
 from cluster.protocol.messages import PushPull, Refusal
 from cluster.protocol.outbox import Outbox
 from cluster.values.members import Address, NodeId
+from cluster.values.snapshot import OtherClusterNode
 
 _WAITING_KEY: Final = "joining"
 """Metadata key that is set during the wait."""
@@ -35,6 +40,8 @@ class Admission:
         self._out = out
         self._members = members
         self._responded: set[NodeId] = {out.name}
+        self._has_peer_with_data = False
+        members.other_clusters.on_recorded = self._ask_peers_if_empty
         self.unresolved_seeds: tuple[str, ...] = ()
         """The seeds whose host names have no address. They haven't responded either."""
         self.seeds: Callable[[], dict[Address, NodeId | None]] = dict
@@ -56,7 +63,10 @@ class Admission:
     def on_push_pull(self, view: PushPull, sender: NodeId) -> None:
         """Count a peer whose member list has been merged."""
         claim = self._members.claims.get(sender)
-        if not self._members.is_waiting or claim is None:
+        if claim is None:
+            return
+        self._has_peer_with_data |= view.has_data
+        if not self._members.is_waiting:
             return
         self._responded.add(sender)
         if view.has_data or self._has_everyone_responded():
@@ -71,8 +81,27 @@ class Admission:
             self._admit()
             return
         self._schedule_tick()
+        self._ask_running_members()
+
+    def _ask_running_members(self) -> None:
+        members = self._members
         for name in filter(members.is_alive, members.roster.possible_holders()):
             members.send_push_pull(name)
+
+    def _ask_peers_if_empty(self) -> None:
+        """Find out whether only this node lacks keys, and not its whole cluster."""
+        if self._find_rival() is not None:
+            self._ask_running_members()
+
+    def _find_rival(self) -> OtherClusterNode | None:
+        """Return a node of another cluster with the same members, if this cluster is empty."""
+        if self._has_peer_with_data or self._members.options.has_data():
+            return None
+        return self._members.other_clusters.find_with_same_members()
+
+    @property
+    def is_out_of_service(self) -> bool:
+        return self._members.is_waiting or self._find_rival() is not None
 
     def _schedule_tick(self) -> None:
         period_us = self._out.config.membership.reconnect_period_us
@@ -106,6 +135,9 @@ class Admission:
 
     def describe_wait(self) -> str:
         """Return the reason why this node serves no requests, or an empty string."""
+        if (rival := self._find_rival()) is not None:
+            other = f"{rival.name} at {rival.gossip} is in another cluster with the same members"
+            return f"it has no data, and {other}"
         if not self._members.is_waiting:
             return ""
         awaited = self._awaited()
@@ -115,7 +147,12 @@ class Admission:
         return f"it has no data, and is waiting for {names}, which might have the cluster's keys"
 
     def refusal(self) -> Refusal:
-        """Return the response to a client's request during the wait."""
+        """Return the response to a client's request while this node is out of service."""
         reason = f"{self._out.name} is out of service, because {self.describe_wait()}"
         advice = "Start those nodes, or correct --join"
+        if self._find_rival() is not None:
+            advice = (
+                "To keep that cluster's data, follow the steps that `masterless status` prints. To "
+                "give it up, stop that cluster, and then run `masterless forget --accept-loss`"
+            )
         return Refusal(503, "rejoining", f"not applied: {reason}. {advice}")

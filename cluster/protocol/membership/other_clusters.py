@@ -8,6 +8,7 @@ loss. It doesn't end when the other node stops, because that node's data is stil
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 import msgspec
@@ -33,6 +34,8 @@ class OtherClusters:
         self._out = out
         self._roster = roster
         self._nodes: dict[tuple[NodeId, Address], OtherClusterNode] = {}
+        self.on_recorded: Callable[[], None] = lambda: None
+        """Callback for when a record is added or changed."""
 
     def load(self, records: Records) -> None:
         saved = decode_or_none(records.meta(_SAVED_KEY), tuple[OtherClusterNode, ...])
@@ -43,6 +46,13 @@ class OtherClusters:
             replace(node, has_former_address=self._is_former_address(node.gossip))
             for node in self._nodes.values()
         )
+
+    def find_with_same_members(self) -> OtherClusterNode | None:
+        """Return a node of a cluster that claims the members of this one, if any is known."""
+        for node in self._nodes.values():
+            if node.has_same_members:
+                return node
+        return None
 
     def _is_former_address(self, address: Address) -> bool:
         name = self._roster.name_by_address(address)
@@ -58,6 +68,7 @@ class OtherClusters:
         if len(self._nodes) > OTHER_NODES_MAX:
             del self._nodes[next(iter(self._nodes))]
         self._save()
+        self.on_recorded()
 
     def on_member_alive(self, claim: Claim) -> None:
         """Remove the record of a node that is now a member of this node's cluster."""

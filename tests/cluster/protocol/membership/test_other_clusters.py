@@ -11,7 +11,7 @@ from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import HealthReport, assess_health
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.inputs import AcceptLossCommand, JoinCommand, SnapshotQuery
-from cluster.protocol.messages import DeleteRequest, GetRequest, PutRequest, ReadResponse
+from cluster.protocol.messages import DeleteRequest, GetRequest, PutRequest, ReadResponse, Refusal
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
@@ -55,6 +55,17 @@ class TwoClusters:
     def resume_leftover(self) -> None:
         self.world.resume(LEFTOVER)
         self.run(8)
+
+    def restart_leftover(self) -> None:
+        """Start n4 after the new cluster, so that the clusters stay separate even if one is empty."""
+        self.world.kill(LEFTOVER)
+        self.start(LEFTOVER)
+        self.run(4)
+
+    def read_errors(self, *names: str) -> set[str]:
+        """Return the error codes of a read of an old key through each node. A success has no code."""
+        responses = self.cluster.send_requests((name, GetRequest(OLD_KEYS[0])) for name in names)
+        return {r.response.error if isinstance(r.response, Refusal) else "" for r in responses}
 
     def write(self, keys: tuple[bytes, ...], through: str = "n1") -> None:
         responses = self.cluster.send_requests((through, PutRequest(key, b"v")) for key in keys)
@@ -104,6 +115,42 @@ def test_empty_cluster_returns_to_the_survivor() -> None:
     assert len(two.cluster_ids(*NAMES)) == 1
     assert two.readable(OLD_KEYS) == two.old_keys_on_leftover
     assert not two.reported(*NAMES)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", [*MERGING, "majority"])
+def test_empty_cluster_refuses_requests_until_the_other_is_stopped_and_given_up(kind) -> None:
+    two = TwoClusters(kind)
+    two.restart_leftover()
+    assert two.read_errors(*REPLACED) == {"rejoining"}
+    report = two.health(*REPLACED)
+    assert [alarm.code for alarm in report.alarms] == ["other-cluster", "too-few-owners"]
+    assert report.effect.kind == "none-served"
+    for name in NAMES:
+        two.world.kill(name)
+    two.start(*REPLACED)
+    assert two.read_errors(*REPLACED) == {"rejoining"}
+    two.cluster.send_requests((name, AcceptLossCommand(())) for name in REPLACED)
+    assert two.read_errors(*REPLACED) == {""}
+
+
+@pytest.mark.slow
+def test_empty_cluster_serves_the_old_keys_after_a_join_command() -> None:
+    two = TwoClusters()
+    two.restart_leftover()
+    two.cluster.send_requests([("n1", JoinCommand(two.world.host(LEFTOVER).address))])
+    two.run(12)
+    for name in REPLACED:
+        assert two.readable(OLD_KEYS, through=name) == two.old_keys_on_leftover
+
+
+@pytest.mark.slow
+def test_node_without_keys_keeps_serving_if_its_cluster_has_keys() -> None:
+    two = TwoClusters("single")
+    two.write(NEW_KEYS)
+    two.restart_leftover()
+    assert two.reported("n2") == {"same-members"}
+    assert two.read_errors(*REPLACED) == {""}
 
 
 @pytest.mark.slow

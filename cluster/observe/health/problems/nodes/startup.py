@@ -101,6 +101,8 @@ def check_waiting_nodes(assessment: Assessment) -> Iterator[Finding]:
         return  # `check_keepers` names the absent members.
     by_reason: dict[str, list[NodeId]] = {}
     for node in assessment.live_nodes:
+        if any(other.has_same_members for other in node.other_clusters):
+            continue  # `check_other_clusters` has the way out.
         service = service_of(node)
         is_overdue = is_kept_waiting(assessment.view, node, assessment.now)
         if isinstance(service, WaitingToJoin) and is_overdue:
