@@ -68,3 +68,5 @@ class KeyCoverage(Struct, frozen=True, kw_only=True):
     """For each partition, the number of records that this process has dropped as an owner."""
     hostnames: dict[str, Hostname] = {}
     """The host name of each member that advertises one. It serves only to verify TLS certificates."""
+    drained: frozenset[str] = frozenset()
+    """The `members` that can't have a write that the owners lack, so that a list doesn't need them."""

@@ -1359,8 +1359,9 @@ paths:
       operationId: runCommand
       summary: Change the membership of the cluster, control a partition transfer, or hold timers.
       description: '`leave` responds when the node has left, and has no time limit. `undrain` cancels a drain or
-        a leave. The demo uses `hold`, which requires `--allow-faults`. A hold affects only this node, and is never
-        stored. It expires after the node has run for 15 seconds, unless the command is repeated.'
+        a leave. A drained node returns 409 for `undrain` unless an owner responds. The demo uses `hold`, which
+        requires `--allow-faults`. A hold affects only this node, and is never stored. It expires after the node
+        has run for 15 seconds, unless the command is repeated.'
       security:
       - token:
         - admin
@@ -1736,6 +1737,11 @@ components:
           type: object
           description: The host name of each member that advertises one. Use it only to verify the member's TLS
             certificate.
+        drained:
+          type: array
+          items:
+            type: string
+          description: The members whose drain is complete, so that a list doesn't need their records.
       required:
       - node
       - epoch
@@ -2251,7 +2257,8 @@ x-error-codes:
   wrong options: The cluster hasn't accepted the node's architecture or fixed master. Send the request to another
     node.
   rejoining: The node has no data, and is waiting for nodes that might have the cluster's keys. Start the nodes
-    that the response names, or send the request to a node that is ready.
+    that the response names, or send the request to a node that is ready. An empty cluster also returns this error
+    while it knows of another cluster with the same members.
   leaving: The node is stopping or leaving the cluster. Send the request to another node.
   mailbox full: The room's mailbox is full.
   message too long: The message exceeds the size limit for a room or a topic.
@@ -2281,7 +2288,7 @@ x-error-codes:
   not the master: The request was forwarded to a node that is not the master.
   not understood: The room doesn't recognize the message.
   too few members: The node refuses to leave or to drain, because the other running members are too few for a write
-    quorum, or because it is the fixed master.
+    quorum, or because it is the fixed master. A drained node also refuses to undo its drain while no owner responds.
   undone: The leave was cancelled, so the node remains a member.
   nothing to drain: The architecture of the cluster doesn't support draining.
   other keep: The room is already open with a different `keep` mode.

@@ -218,6 +218,7 @@ operations:
     summary: Change the membership of the cluster, control a partition transfer, or hold timers.
     text: >-
       `leave` responds when the node has left, and has no time limit. `undrain` cancels a drain or a leave.
+      A drained node returns 409 for `undrain` unless an owner responds.
       The demo uses `hold`, which requires `--allow-faults`. A hold affects only this node, and is never stored. It expires after the node has run for
       15 seconds, unless the command is repeated.
     body:
@@ -300,6 +301,7 @@ schemas:
     handed_over: [object, "For each partition, the number of records that the process has dropped as a non-owner."]
     reaped: [object, "For each partition, the number of records that the process has dropped as an owner."]
     hostnames: ["object?", "The host name of each member that advertises one. Use it only to verify the member's TLS certificate."]
+    drained: ["[string]?", "The members whose drain is complete, so that a list doesn't need their records."]
   Update:
     add: ["any?", "The amount to add to a counter, or an array of elements to add to a set."]
     remove: ["any?", "An array of elements to remove from a set, or the name of a field to remove from a map."]

@@ -144,7 +144,11 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         old = node.beliefs.get(claim.name)
         if old is not None and (old.state, old.epoch) == (claim.state, claim.epoch):
             beliefs[claim.name] = replace(
-                old, incarnation=claim.incarnation, is_draining=claim.draining
+                old,
+                incarnation=claim.incarnation,
+                is_draining=claim.draining,
+                is_drain_complete=claim.is_drain_complete,
+                might_have_unique_writes=claim.might_have_unique_writes,
             )
             continue
         since = member.since or fact.at
@@ -157,6 +161,8 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
             via="boot",
             learned_from=NodeId(""),
             is_draining=claim.draining,
+            is_drain_complete=claim.is_drain_complete,
+            might_have_unique_writes=claim.might_have_unique_writes,
         )
     return replace(
         _with_reported_state(node, fact, payload),
@@ -266,6 +272,8 @@ def apply_member_change(node: NodeView, fact: Fact, payload: MemberChanged) -> N
         deadline=old.deadline if same_suspicion else 0,
         confirmations=old.confirmations if same_suspicion else 0,
         is_draining=claim.draining,
+        is_drain_complete=claim.is_drain_complete,
+        might_have_unique_writes=claim.might_have_unique_writes,
     )
     return replace(node, beliefs={**node.beliefs, claim.name: new})
 

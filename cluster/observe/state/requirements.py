@@ -18,6 +18,7 @@ from cluster.observe.state.data.coverage import has_left, is_serving
 from cluster.observe.state.data.losses import loss_reports
 from cluster.observe.state.nodes.agreement import MemberViews
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK
+from cluster.observe.state.nodes.keepers import drained_members, possible_holders
 from cluster.observe.state.nodes.pods import with_terminations
 from cluster.observe.state.nodes.service import drain_of
 from cluster.observe.state.system import engine_info
@@ -220,6 +221,7 @@ def _storage_requirements(
             witnesses = ring.replicas - min(writes, ring.replicas) + 1
             yield Requirement("data", "reads of absent keys", names, witnesses, complete)
             yield Requirement("data", "reads of partitions in transfer", names, reads, moving)
+            yield from _drained_holder_requirements(up, writes)
         case "single":
             yield Requirement("data", "all reads and writes", master)
         case "primary":
@@ -234,6 +236,20 @@ def _storage_requirements(
             voters = (n.name for n in writable if _can_vote_on_all_keys(n))
             usable, needed = tuple(n for n in voters if n in founders), len(founders) // 2 + 1
             yield Requirement("quorum", "the majority of voters", usable, needed, leader=leader)
+
+
+def _drained_holder_requirements(up: list[NodeView], write_quorum: int) -> Iterator[Requirement]:
+    """Yield a requirement if a drained member counts as a possible holder. No ring shows that W
+    absent holders could hide a write.
+    """
+    holders = possible_holders(up)
+    if holders.isdisjoint(drained_members(up)):
+        return
+    running = tuple(node.name for node in up if node.name in holders)
+    subject = "lists of keys, and reads of absent keys after a restart"
+    note = "A drained node of version 0.16 still counts as a member that might have keys"
+    needed = len(holders) - write_quorum + 1
+    yield Requirement("data", subject, running, needed, notes=(note,))
 
 
 def _can_vote_on_all_keys(node: NodeView) -> bool:

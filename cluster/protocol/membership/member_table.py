@@ -132,12 +132,12 @@ class MemberTable:
         return self._ring
 
     def possible_holders(self) -> tuple[NodeId, ...]:
-        """Return the sorted names of the other members that might store keys, whether or not they are
-        on the ring.
+        """Return the sorted names of the other members that might have a write that the owners lack,
+        whether or not they are on the ring.
         """
         if self._possible_holders is None:
             others = (claim for claim in self.all_records() if claim.name != self.me)
-            self._possible_holders = tuple(claim.name for claim in others if claim.might_store_keys)
+            self._possible_holders = tuple(c.name for c in others if c.might_have_unique_writes)
         return self._possible_holders
 
     def name_by_address(self, address: Address) -> NodeId | None:

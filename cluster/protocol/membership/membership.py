@@ -202,11 +202,11 @@ class Membership:
         return self.roster.ring_members()
 
     def removed_members(self) -> tuple[NodeId, ...]:
-        """Return the sorted names of the members that were removed from the ring and may still
-        return.
+        """Return the sorted names of the members that were removed from the ring, and might return
+        with a write that the owners lack.
         """
-        removed = (c.name for c in self.claims.values() if c.state is MemberState.REMOVED)
-        return tuple(sorted(removed))
+        holders = self.roster.possible_holders()
+        return tuple(name for name in holders if self.claims[name].state is MemberState.REMOVED)
 
     def unverified_members(self) -> tuple[NodeId, ...]:
         """Return the sorted names of the members that are alive only according to a saved record."""
@@ -312,8 +312,10 @@ class Membership:
             if via == "pushpull" and claim.state is MemberState.DEAD:
                 claim = self._downgrade_to_suspect(claim)
             order, known = claim.precedence_key, old.precedence_key
-            # A record that was saved before a restart can still name a replaced disk.
-            if order > known or (order == known and claim.disk > old.disk):
+            # A record that was saved before a restart can still name a replaced disk, and one that
+            # has passed through version 0.16 lacks `guards_undo`.
+            is_more_exact = (claim.disk, claim.guards_undo) > (old.disk, old.guards_undo)
+            if order > known or (order == known and is_more_exact):
                 epoch_ok = claim.epoch == old.epoch or self._is_boot_epoch_plausible(claim)
                 if not epoch_ok or not self._may_replace_record(claim, old):
                     return
@@ -718,8 +720,8 @@ class Membership:
         """Announce whether the owners have all of this drained node's data, if that has changed."""
         own = self.own_claim
         if own.is_drain_complete != is_complete:
-            raised = own.incarnation + 1
-            self._gossip_own_record(replace(own, incarnation=raised, is_drain_complete=is_complete))
+            raised = replace(own, incarnation=own.incarnation + 1, guards_undo=True)
+            self._gossip_own_record(replace(raised, is_drain_complete=is_complete))
 
     def stop(self) -> None:
         """Announce that this process is stopping."""

@@ -10,8 +10,11 @@ polls every member of the new ring, and the drain is complete when all of these 
   owners have persisted that data. Otherwise, an acknowledged write could leave with the node.
 - Each of its hints has been delivered or passed to another node.
 
-A node that stays announces the completion in its member record, so that its peers don't report missing
-data if it stops. A ring change, or a late write from a node with an older ring, reopens the drain.
+A node that stays announces the completion in its member record, so that its peers don't wait for it if
+it stops (`Claim.might_have_unique_writes`). A ring change, or a late write from a node with an older
+ring, reopens the drain. Such a node returns to the ring only after an owner has confirmed that the
+announcement is withdrawn. Drained nodes could otherwise acknowledge writes while all owners are down,
+and the owners would later report those keys as absent.
 
 A node that was ordered to leave exits when the drain is complete, however long that takes, so a member
 that has left has no data that the cluster needs. A leave or a drain is refused if too few running
@@ -84,6 +87,11 @@ class Drain:
         self._is_revocable = False
         """Whether an operator has ordered the drain, and it has not been complete since."""
         self._done = False
+        self._is_announced = False
+        """Whether a peer might have a record in which this drain is complete."""
+        self._undo_requests: list[RequestId] = []
+        """The requests to undo the drain that are waiting for an owner's response."""
+        self._undo_deadline = 0
         self._started_at = 0
         self._initial_partitions: set[int] = set()
         """Partitions that this node owned when the drain started."""
@@ -107,6 +115,8 @@ class Drain:
         """
         self.on_leave: Callable[[DrainOutcome], None] = lambda _outcome: None
         """Callback that runs when the drain has ended and the node can leave."""
+        self.on_undone: Callable[[], None] = lambda: None
+        """Callback that runs when an operator's request has returned the node to the ring."""
 
     # --- operator commands --------------------------------------------------------------------
 
@@ -117,6 +127,7 @@ class Drain:
 
     def resume(self) -> None:
         """Stay drained after a restart, even while the other members are still stopped."""
+        self._is_announced = True
         self._start(leaving=False)
 
     def _start(self, *, leaving: bool) -> None:
@@ -138,7 +149,14 @@ class Drain:
 
     def _set_done(self, *, is_done: bool) -> None:
         self._done = is_done
-        self._members.set_drain_complete(is_complete=is_done and not self._leaving)
+        is_complete = is_done and not self._leaving
+        self._is_announced |= is_complete
+        self._members.set_drain_complete(is_complete=is_complete)
+
+    @property
+    def survives_restart(self) -> bool:
+        """Whether the node is still off the ring after a restart with its data."""
+        return self.is_active and (self._is_announced or not self._leaving)
 
     @property
     def is_leaving(self) -> bool:
@@ -150,12 +168,55 @@ class Drain:
         """Whether the node has handed over its data in order to leave, so that nothing can undo it."""
         return self._leaving and not self._is_revocable
 
-    def cancel_drain(self) -> None:
-        """Return this node to the ring, unless the drain is final."""
+    def undo(self, request: RequestId) -> None:
+        """Return this node to the ring at an operator's request, unless the drain is final."""
+        owners = self._members.ring_members()
         if not self.is_active or self.is_final:
-            return
+            self._out.reply(request, None)
+        elif not (self._is_announced and owners):
+            self._undo_requests.append(request)
+            self._finish_undo()
+        elif any(map(self._members.is_alive, owners)):
+            self._undo_requests.append(request)
+            self._ask_owners_before_undo()
+        else:
+            self._out.reply(request, self._undo_refusal())
+
+    def _ask_owners_before_undo(self) -> None:
+        """Withdraw the announced completion. An owner that responds to a later poll has learned that."""
+        self._undo_deadline = self._out.now + self._config.data.operation_timeout_us
+        self._set_done(is_done=False)
+        self._owners.clear()
+        self._poll_new_owners()
+        self._schedule_tick()
+
+    def _finish_undo(self) -> None:
+        self._return_to_ring()
+        self.on_undone()
+        self._reply_to_undo_requests(None)
+
+    def _reply_to_undo_requests(self, response: Refusal | None) -> None:
+        while self._undo_requests:
+            self._out.reply(self._undo_requests.pop(), response)
+
+    def _undo_refusal(self) -> Refusal:
+        reason = "no owner has responded, and the owners must learn that it stores writes again"
+        advice = "Start or reconnect an owner, or forget the owners if they are gone permanently"
+        detail = f"{self._out.name} must stay drained: {reason}. {advice}"
+        return Refusal(409, "too few members", detail)
+
+    def revoke(self) -> None:
+        """Cancel an unfinished drain or leave. A node that was drained before its leave stays drained."""
+        if self._is_announced:
+            self._leaving = self._is_revocable = False
+            self._schedule_tick()
+            self.on_leave("undone")
+        else:
+            self._return_to_ring()
+
+    def _return_to_ring(self) -> None:
         was_leaving, self._leaving = self._leaving, False
-        self.is_active = False
+        self.is_active = self._is_announced = False
         self._hints.is_draining = False
         self._set_done(is_done=False)
         self._members.set_draining(draining=False)
@@ -215,9 +276,11 @@ class Drain:
             return
         self._poll_new_owners()
         self._update_progress()
+        if self._out.now >= self._undo_deadline:
+            self._reply_to_undo_requests(self._undo_refusal())
         if self._is_revocable and self.refusal(MemberState.SUSPECT) is not None:
-            self.cancel_drain()
-        elif not self._progress.waiting_on:
+            self.revoke()
+        elif not (self._progress.waiting_on or self._undo_requests):
             self._finish()
         else:
             self.verify_copies()
@@ -240,6 +303,7 @@ class Drain:
         if self._out.name in ring.members:
             return
         assignments = self._partitions_by_new_owner()
+        withdrawal = (self._members.own_claim,) if self._undo_requests else ()
         for name in ring.members:
             if not self._members.is_alive(name):
                 continue
@@ -247,7 +311,8 @@ class Drain:
             self._number += 1
             owner.number = self._number
             owner.asked = tuple(sorted(assignments.get(name, ())))
-            self._members.send(name, DrainAsk(owner.number, owner.asked))
+            poll = DrainAsk(owner.number, owner.asked)
+            self._out.send(name, self._members.address(name), "stream", poll, claims=withdrawal)
 
     def _partitions_by_new_owner(self) -> dict[NodeId, list[int]]:
         """Choose which node should fetch each of this node's remaining partitions. Return the
@@ -271,6 +336,9 @@ class Drain:
     def on_new_owner_progress(self, response: DrainAnswer, sender: NodeId) -> None:
         owner = self._owners.get(sender)
         if owner is None or owner.number != response.number:
+            return
+        if self._undo_requests and not self._members.stopping:
+            self._finish_undo()
             return
         owner.digest = response.digest
         owner.receiving = frozenset(response.receiving)
@@ -390,7 +458,7 @@ class GracefulLeave:
         if self._members.leaving or self._drain.is_final:
             return False
         if self._drain.is_leaving:
-            self._drain.cancel_drain()
+            self._drain.revoke()
         return True
 
     def notify_members(self) -> None:

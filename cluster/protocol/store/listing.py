@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from cluster.protocol.effects import Records
 from cluster.protocol.inputs import KeyCoverageQuery, KeyPageQuery
+from cluster.protocol.membership.admission import Admission
 from cluster.protocol.membership.identity import format_cluster_name
 from cluster.protocol.membership.membership import Membership
 from cluster.protocol.node_problems import might_have_lost_writes
@@ -54,6 +55,7 @@ class KeyLister:
         records: Records,
         transfers: Transfers,
         policy: Policy,
+        admission: Admission,
     ) -> None:
         self._out = out
         self._members = members
@@ -61,6 +63,7 @@ class KeyLister:
         self._records = records
         self._transfers = transfers
         self._policy = policy
+        self._admission = admission
         self._handed_over: Counter[int] = Counter()
         self._reaped: Counter[int] = Counter()
         self.corrupt: set[tuple[int, bytes]] = set()
@@ -121,7 +124,7 @@ class KeyLister:
             partitions=ring.partitions,
             replicas=ring.replicas,
             write_quorum=config.data.write_quorum,
-            members=self._possible_holders(),
+            members=self._members_with_keys(),
             obstacle=self._obstacle(),
             master=rule.master,
             term=rule.term,
@@ -137,6 +140,11 @@ class KeyLister:
                 for name, claim in self._members.claims.items()
                 if claim.http_hostname
             },
+            drained=frozenset(
+                name
+                for name, claim in self._members.claims.items()
+                if claim.might_store_keys and not claim.might_have_unique_writes
+            ),
         )
 
     def _lost_partitions(self) -> frozenset[int]:
@@ -147,7 +155,7 @@ class KeyLister:
             lost |= transfers.unproven
         return frozenset(lost)
 
-    def _possible_holders(self) -> dict[str, str]:
+    def _members_with_keys(self) -> dict[str, str]:
         """Return the members that might store keys. Another program might have the address of a
         member that has left, so clients must not send their tokens there.
         """
@@ -158,7 +166,7 @@ class KeyLister:
         }
 
     def _obstacle(self) -> str:
-        if self._members.is_joining or self._members.is_waiting:
+        if self._members.is_joining or self._admission.is_out_of_service:
             return "it has not joined its cluster yet"
         if self._members.options.state != "serving":
             return f"it is out of service, because {self._members.options.error()}"

@@ -25,6 +25,30 @@ def absent_keepers(live: Sequence[NodeView]) -> tuple[NodeId, ...]:
     return tuple(sorted(awaited, key=natural_sort_key))
 
 
+def possible_holders(live: Sequence[NodeView]) -> set[NodeId]:
+    """Return the members that might have a write that the owners lack, according to any of their
+    running peers.
+    """
+    holders: set[NodeId] = set()
+    for node in live:
+        for name, belief in node.beliefs.items():
+            if belief.state is not LEFT and belief.might_have_unique_writes:
+                holders.add(name)
+    return holders
+
+
+def drained_members(live: Sequence[NodeView]) -> set[NodeId]:
+    """Return the members that have announced a complete drain. A member of version 0.16 is then still
+    one of the `possible_holders`.
+    """
+    drained: set[NodeId] = set()
+    for node in live:
+        for name, belief in node.beliefs.items():
+            if belief.state is not LEFT and belief.is_drain_complete:
+                drained.add(name)
+    return drained
+
+
 def _have_every_write(live: Sequence[NodeView], awaited: Collection[NodeId]) -> bool:
     """Return whether the running nodes provably have every write that reached the default quorum.
 
@@ -32,9 +56,8 @@ def _have_every_write(live: Sequence[NodeView], awaited: Collection[NodeId]) -> 
     unread, because it might have had the other copy.
     """
     running = {node.name for node in live}
-    unread = set(awaited)
+    unread = possible_holders(live).union(awaited)
     for node in live:
-        unread.update(name for name, belief in node.beliefs.items() if belief.state is not LEFT)
         unread.update(node.forgotten_peers)
     unread -= running
     if len(unread) >= min(node.write_quorum for node in live):

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts.node import DrainEnded, DrainProgressed
-from cluster.protocol.inputs import DrainCommand, LeaveCommand, StopCommand
+from cluster.protocol.inputs import DrainCommand, ForgetCommand, LeaveCommand, StopCommand
 from cluster.protocol.messages import (
     DrainAnswer,
     DrainAsk,
@@ -170,10 +170,76 @@ def test_ring_change_withdraws_the_announced_completion():
     assert node.members.own_claim.is_drain_complete
 
 
-def test_undo_withdraws_the_announced_completion():
+def restarted_after_completion() -> ScriptedNode:
     node = announcing_completion()
+    node.restart()
+    node.update_ring()
+    return node
+
+
+@pytest.mark.parametrize("drained", [announcing_completion, restarted_after_completion])
+def test_undo_waits_until_an_owner_has_learned_that_the_completion_is_withdrawn(drained):
+    node = drained()
+    earlier_polls = node.sends(DrainAsk)
+    node.replies.clear()
     node.ask(DrainCommand(False))
-    assert not node.members.own_claim.is_drain_complete
+    poll, *_ = node.sends(DrainAsk)
+    assert poll.packet.claims == (node.members.own_claim,)
+    assert node.members.own_claim.might_have_unique_writes
+    for send in earlier_polls:
+        node.receive(send.to, DrainAnswer(send.packet.body.number, "", (), ()))
+    assert (node.replies, node.members.own_claim.on_ring) == ([], False)
+    node.receive(poll.to, DrainAnswer(poll.packet.body.number, "", (), ()))
+    assert (node.replies, node.members.own_claim.on_ring) == ([None], True)
+    node.restart()
+    assert node.members.own_claim.on_ring
+
+
+@pytest.mark.parametrize("drained", [announcing_completion, restarted_after_completion])
+def test_undo_is_refused_if_no_owner_responds(drained):
+    node = drained()
+    node.ask(DrainCommand(False))
+    node.fire("drain", late_us=node.config.data.operation_timeout_us)
+    assert node.replies[-1].error == "too few members"
+    for send in node.sends(DrainAsk):
+        node.receive(send.to, DrainAnswer(send.packet.body.number, "", (), ()))
+    assert not node.members.own_claim.on_ring
+
+
+def test_undo_is_refused_at_once_while_all_owners_are_dead_until_they_are_forgotten():
+    node = announcing_completion()
+    for name in (B, C, D):
+        node.mark(name, DEAD)
+    node.ask(DrainCommand(False))
+    assert node.replies[-1].error == "too few members"
+    assert not node.members.own_claim.might_have_unique_writes
+    node.ask(ForgetCommand((B, C, D)))
+    node.ask(DrainCommand(False))
+    assert node.members.own_claim.on_ring
+
+
+@pytest.mark.parametrize("interruption", ["failures", "signal", "crash"])
+def test_drained_node_stays_off_the_ring_after_an_interrupted_leave(interruption):
+    node = announcing_completion()
+    node.ask(LeaveCommand())
+    node.mark(B, DEAD, accuser=B)  # This makes the node save its state.
+    if interruption == "failures":
+        node.mark(C, DEAD)
+        node.fire("drain")
+    elif interruption == "signal":
+        node.ask(StopCommand())
+    else:
+        node.restart()
+    assert node.members.own_claim.draining
+    assert not node.core.drain.is_leaving
+
+
+def test_drained_node_returns_to_the_ring_after_a_complete_leave():
+    node = announcing_completion()
+    node.ask(LeaveCommand())
+    node.fire("drain")
+    node.restart()
+    assert node.members.own_claim.on_ring
 
 
 def test_drain_waits_for_its_rooms():

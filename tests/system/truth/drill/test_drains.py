@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.client.errors import RequestError
 from cluster.config import LAN, SECOND
 from cluster.observe.health.advice import advice_steps
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.assessment import assess
+from cluster.observe.state.requirements import health_evidence, unmet_requirements
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.inputs import ForgetCommand
+from cluster.protocol.membership.membership import Membership
 from cluster.protocol.store import progress
 from cluster.values.members import NodeId
 from tests.system.truth.data import key_per_partition
@@ -196,3 +199,43 @@ def test_the_return_of_a_keeper_is_advised_once_and_first() -> None:
     assert (superseded.steps, superseded.short_step) == ((), "")
     first = advice_steps(view, cluster.now)[0]
     assert (first.action, first.nodes) == ("restart", ("n5",))
+
+
+def without_the_undo_guard(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make the nodes announce a complete drain as version 0.16 does."""
+    announce = Membership._gossip_own_record
+    monkeypatch.setattr(
+        Membership,
+        "_gossip_own_record",
+        lambda members, claim: announce(members, replace(claim, guards_undo=False)),
+    )
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_guarded", [True, False], ids=["current", "0.16"])
+def test_prediction_and_advice_agree_with_the_effect_of_stopped_drained_nodes(
+    is_guarded: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if not is_guarded:
+        without_the_undo_guard(monkeypatch)
+    cluster = cluster_after("drain n4", "drain n5")
+    evidence = health_evidence(views_of(cluster)[0], cluster.now)
+    assert not unmet_requirements(evidence, [NodeId("n4")])
+    assert bool(unmet_requirements(evidence, [NodeId("n4"), NodeId("n5")])) != is_guarded
+
+    for name in ("n4", "n5", "n1", "n2", "n3"):
+        cluster.do("kill", name)
+    for name in ("n1", "n2", "n3"):
+        cluster.do("start", name)
+    cluster.settle()
+    client = cluster.simulation.client("n1", retry_for=0)
+    if is_guarded:
+        assert client.get("missing").value is None
+        assert client.keys().complete
+    else:
+        with pytest.raises(RequestError, match="n4 n5"):
+            client.get("missing")
+        assert not client.keys(partial=True).complete
+    view = views_of(cluster)[0]
+    steps = advice_steps(view, cluster.now)
+    assert any(step.is_destructive for step in steps) != is_guarded

@@ -22,6 +22,7 @@ from cluster.observe.state.nodes.agreement import (
     member_agreement,
 )
 from cluster.observe.state.nodes.diagnoses import ABSENT, passing_suspects
+from cluster.observe.state.nodes.keepers import drained_members, possible_holders
 from cluster.observe.state.nodes.liveness import has_exited, liveness
 from cluster.observe.state.nodes.node_states import node_state, node_states
 from cluster.observe.state.nodes.removal import will_be_removed
@@ -358,7 +359,13 @@ def _might_have_only_copies(assessment: Assessment, lost: Sequence[NodeId]) -> b
     """Return whether a write that reached its quorum might be only on the lost nodes."""
     if assessment.keepers or not assessment.stranded.keys().isdisjoint(lost):
         return True
-    return len(lost) >= assessment.write_quorum
+    return len(_without_drained(assessment, lost)) >= assessment.write_quorum
+
+
+def _without_drained(assessment: Assessment, names: Sequence[NodeId]) -> list[NodeId]:
+    """Omit the nodes that can't have a write that the owners lack."""
+    drained = drained_members(assessment.live_nodes) - possible_holders(assessment.live_nodes)
+    return [name for name in names if name not in drained]
 
 
 def _loss_warning(assessment: Assessment) -> str:
@@ -404,6 +411,10 @@ def _forget_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep
     step = AdviceStep(text, applies_now=not can_restart, is_destructive=True)
     if assessment.architecture == "majority":  # Only a node without a vote can be forgotten.
         return step._replace(text=f"{text} A forgotten node must not be running.")
+    if not (assessment.keepers or _without_drained(assessment, lost)):
+        effect = f"That loses no write, because {with_verb(lost, 'is', 'are', len(lost))} drained."
+        wait = "Until then, the tombstones of deleted keys stay on disk."
+        return step._replace(text=f"{text} {effect} {wait}", shorter=(text,), is_destructive=False)
     warning = _loss_warning(assessment)
     text += f" That {warning}, and a node that is only cut off can still be accepting writes."
     shorter = (

@@ -1,0 +1,62 @@
+"""Tests that an absent member with a complete drain blocks nothing but the removal of tombstones."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.protocol.messages import GetRequest, ReapAsk, Refusal, ReplicaRead, ReplicaValue
+from cluster.protocol.records.versions import EMPTY
+from cluster.values.members import MemberState
+from tests.support.scripted import ALIVE, DEAD, DELETED, KEY, REMOVED, D, E, ScriptedNode
+
+
+def restarted_owner(state: MemberState = DEAD, *, guards_undo: bool = True) -> ScriptedNode:
+    """Return an owner that has restarted since D and E finished their drains and disappeared."""
+    node = ScriptedNode()
+    for name in (D, E):
+        node.mark(name, ALIVE, draining=True)
+        node.update_ring()
+        node.mark(name, ALIVE, is_drain_complete=True, guards_undo=guards_undo)
+    node.restart()
+    for name in (D, E):
+        if state is not ALIVE:
+            node.mark(name, state)
+    return node
+
+
+def is_absence_proven(node: ScriptedNode) -> bool:
+    node.ask(GetRequest(KEY))
+    for send in node.sends(ReplicaRead):
+        node.receive(send.to, ReplicaValue(send.packet.body.number, EMPTY, False, owner=True))
+    return not isinstance(node.reply(), Refusal)
+
+
+@pytest.mark.parametrize("state", [ALIVE, DEAD, REMOVED])
+@pytest.mark.parametrize("guards_undo", [True, False], ids=["current", "0.16"])
+def test_drained_members_block_missing_keys_only_without_the_guard(state, guards_undo):
+    node = restarted_owner(state, guards_undo=guards_undo)
+    assert is_absence_proven(node) == guards_undo
+    assert node.core.coordinator.reads.unseen_members() == (() if guards_undo else (D, E))
+
+
+def test_drained_members_block_again_after_their_rollback():
+    node = restarted_owner()
+    for name in (D, E):
+        node.mark(name, DEAD, epoch=node.members.claims[name].epoch + 1, guards_undo=False)
+    node.restart()
+    assert not is_absence_proven(node)
+
+
+def test_guard_that_an_older_peer_has_dropped_is_learned_from_the_same_incarnation():
+    node = restarted_owner(ALIVE, guards_undo=False)
+    for name in (D, E):
+        node.mark(name, ALIVE, incarnation=node.members.claims[name].incarnation, guards_undo=True)
+    node.restart()
+    assert is_absence_proven(node)
+
+
+def test_removal_of_tombstones_waits_for_drained_members():
+    node = restarted_owner()
+    node.store(DELETED)
+    node.fire("reap", late_us=node.config.reap.tombstone_grace_us)
+    assert node.recipients(ReapAsk) == []
