@@ -19,6 +19,7 @@ from cluster.protocol.messages import (
 from cluster.values.faults import Direction, FaultKind
 from cluster.values.members import Address, NodeId
 from cluster.values.pipelines import FlowSpec
+from cluster.values.protection import ProtectionState
 from cluster.values.request_errors import RequestService
 from cluster.values.room_jobs import WorkerReport
 from cluster.values.snapshot import DiskUsage, PathProblem
@@ -430,6 +431,8 @@ class ProcessMeasured(Struct, frozen=True):
     """The latest measurement of the disk, or None if the driver has none."""
     clock_step_us: int = 0
     """Microseconds by which the system time has been set forward since the process started."""
+    protection: ProtectionState | None = None
+    """The protections that the process enforces, or None if the driver has none to offer."""
 
 
 Input = (

@@ -48,3 +48,4 @@ class ProtectionState(Struct, frozen=True, array_like=True):
     enforced: tuple[str, ...] = ()
     """Keys of `PROTECTIONS`. A secret isn't enforced while its file contains `clear`."""
     token_file_problem: TokenFileProblem | None = None
+    has_bad_secret_file: bool = False
