@@ -28,7 +28,8 @@ Even those responses prove nothing in two cases, in which the read fails with "n
 If this process has known all of the unreachable members to be running, the read reports a missing
 key and lists them, including members that returned too late to be queried. They might have accepted
 a write behind a network split. However, a split looks like a crash, and two crashes in a large
-cluster must not fail every read of a missing key.
+cluster must not fail every read of a missing key. A member whose drain is complete doesn't count as
+unreachable in either case (`Claim.might_have_unique_writes`).
 
 Both kinds of doubt end when the nodes or the data return, or when an operator forgets the nodes or
 accepts the loss. Writes continue meanwhile, and an earlier value that returns becomes a sibling.
