@@ -46,6 +46,8 @@ VIEW = scene_at(QUIET).view
         ("split n1", FaultAction("split", (NodeId("n1"),))),
         ("put cat it's  a cat", PutKey("cat", "it's  a cat")),
         (r'put "a \"b\"" " c "', PutKey('a "b"', " c ")),
+        ("put --replace likes none", PutKey("likes", "none", replaces_typed=True)),
+        ("put '--replace' a b", PutKey("--replace", "a b")),
         ("put 'a b' ''", PutKey("a b", "")),
         ('put 猫 "a" or "b"', PutKey("猫", '"a" or "b"')),
         ('get "a b"', GetKey("a b")),

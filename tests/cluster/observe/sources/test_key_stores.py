@@ -10,18 +10,21 @@ from unittest.mock import ANY
 import pytest
 from msgspec.structs import replace
 
+from cluster.config import DataConfig
 from cluster.facts.envelope import Fact
 from cluster.facts.node import OperationStarted
 from cluster.facts.observer import WatchSampled
 from cluster.observe.fold.fold import fold
 from cluster.observe.sources.http_keys import HttpKeyStore
 from cluster.observe.sources.simulated_keys import with_result
-from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.view.key_operation import TYPED_VALUE_DETAIL, KeyOperation
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.protocol.effects import Response
 from cluster.protocol.inputs import Request
 from cluster.protocol.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
-from cluster.protocol.records.versions import Sibling, Versions
+from cluster.protocol.records.crdt import CounterAdd
+from cluster.protocol.records.typed_records import apply_crdt_update
+from cluster.protocol.records.versions import EMPTY, Sibling, Versions
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.manual_requests import RequestResult
 from cluster.sim.interactive.session import WORKLOAD_START_US
@@ -57,7 +60,7 @@ async def test_http_put_replaces_what_it_read_and_only_the_write_is_traced(
     key = PUT.key.encode()
     assert requests == [
         GetRequest(key, trace=False),
-        PutRequest(key, b"meow", "text/plain", CONTEXT, trace=True, write_id=ANY),
+        PutRequest(key, b"meow", "text/plain", CONTEXT, trace=True, write_id=ANY, keeps_typed=True),
     ]
 
 
@@ -96,3 +99,23 @@ def test_operation_on_an_unwatched_node_is_traced_without_making_it_a_reporter()
     view = fold(ClusterView(sample=WatchSampled(1_000, (N1,), 1, 1_000)), [started])
     assert list(view.trace.tail) == [started]
     assert N2 not in view.nodes
+
+
+async def test_http_put_keeps_a_typed_value_unless_it_may_replace_it() -> None:
+    counter = apply_crdt_update(EMPTY, "n1.1f.1", CounterAdd(5), 1, DataConfig())
+    writes: list[Request] = []
+
+    def answer(request: Request) -> Response:
+        if isinstance(request, GetRequest):
+            return ReadResponse(counter, (N1, N2), 2)
+        writes.append(request)
+        return WriteResponse("ok", (N1, N2), 2, CONTEXT, 1)
+
+    node = FakeNode()
+    node.answer = answer
+    async with window(node) as address:
+        view = ClusterView(nodes={N1: NodeView(N1, window=address)})
+        refused = await HttpKeyStore().perform(PUT, view)
+        assert (refused.outcome, refused.detail, writes) == ("failed", TYPED_VALUE_DETAIL, [])
+        replaced = await HttpKeyStore().perform(replace(PUT, replaces_typed=True), view)
+    assert replaced.outcome == "ok"

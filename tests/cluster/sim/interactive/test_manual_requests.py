@@ -9,6 +9,8 @@ import pytest
 from cluster.config import SECOND
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MessageReceived, OperationFinished
+from cluster.observe.sources.simulated_keys import operation_from_result
+from cluster.observe.view.key_operation import TYPED_VALUE_DETAIL
 from cluster.protocol.messages import ReadResponse, WriteResponse
 from cluster.sim.interactive.commands import AdvanceTime, Rewind, Setup
 from cluster.sim.interactive.manual_requests import (
@@ -46,11 +48,16 @@ class User:
                 return
 
     def request(
-        self, kind: Literal["put", "get"], node: str, value: bytes = b"", wait_us: int = SECOND // 2
+        self,
+        kind: Literal["put", "get"],
+        node: str,
+        value: bytes = b"",
+        wait_us: int = SECOND // 2,
+        **options: bool,
     ) -> RequestResult:
         self._number += 1
         answer = self.session.handle_command(
-            ManualRequest(self._number, kind, NodeId(node), b"cat", value)
+            ManualRequest(self._number, kind, NodeId(node), b"cat", value, **options)
         )
         self.facts += answer.facts
         self.results += answer.results
@@ -95,3 +102,12 @@ def test_put_through_an_unresponsive_node_ends_without_a_write(
     user.session.handle_command(FaultAction(fault, ("n2",)))
     result = user.request("put", "n2", b"meow", TIMEOUT_US + 1 if fault == "pause" else SECOND)
     assert (result.response, result.write_sent) == (None, False)
+
+
+def test_put_keeps_a_counter_unless_it_may_replace_it() -> None:
+    user = User(3)
+    user.request("put", "n1", increments=True)
+    refused = operation_from_result(user.request("put", "n2", b"text"))
+    assert (refused.outcome, refused.detail) == ("failed", TYPED_VALUE_DETAIL)
+    user.request("put", "n2", b"text", replaces_typed=True)
+    assert operation_from_result(user.request("get", "n3")).values == ("text",)

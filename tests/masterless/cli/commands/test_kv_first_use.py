@@ -316,7 +316,8 @@ def test_put_on_a_counter_names_the_option_that_overwrites_it(
     cluster: Simulation, run: Run
 ) -> None:
     assert run("kv", "update", "a", "--type", "counter", "--add", "1", "--at", AT).status == 0
-    refusal = run("kv", "put", "a", "text", "--no-replace", "--at", AT)
-    assert (refusal.status, "--replace" in refusal.err) == (2, True)
+    for options in ((), ("--no-replace",)):
+        refusal = run("kv", "put", "a", "text", *options, "--at", AT)
+        assert (refusal.status, "--replace" in refusal.err) == (2, True)
     assert run("kv", "put", "a", "text", "--replace", "--at", AT).status == 0
     assert cluster.client().get("a").values == (b"text",)
