@@ -267,12 +267,16 @@ class FollowerReplica:
             return False
         return not self._is_of_current_term(local) and self.loses_writes(local, body.versions)
 
-    def on_page(self, page: CopyPage, sender: NodeId) -> None:
+    def awaits(self, page: CopyPage, sender: NodeId) -> bool:
+        """Return whether a page belongs to the copy that is in progress."""
         reader = self._reader
-        if reader is not None and sender == reader.holder:
-            if self._received_seq < 0 and page.number == reader.number:
+        return reader is not None and (sender, page.number) == (reader.holder, reader.number)
+
+    def on_page(self, page: CopyPage, sender: NodeId) -> None:
+        if self._reader is not None and self.awaits(page, sender):
+            if self._received_seq < 0:
                 self._received_seq = page.seq  # The master sends all later writes after this page.
-            reader.on_page(page)
+            self._reader.on_page(page)
 
     def _replace_partition(
         self, sync_id: int, partition: int, master_copy: PartitionRecords, _write_seq: int

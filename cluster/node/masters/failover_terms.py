@@ -18,6 +18,8 @@ from cluster.protocol.outbox import Outbox
 
 _TERM_KEY: Final = "reign"
 """Metadata key of the highest known term."""
+_TRACKED_TERM_KEY: Final = "tracked-term"
+"""Metadata key of a copy of that term, which releases before 0.17 don't update."""
 
 
 def has_failover_term(records: Records) -> bool:
@@ -40,6 +42,10 @@ class FailoverTerms:
     def boot(self) -> None:
         blob = self._records.meta(_TERM_KEY)
         self.highest = int(blob) if blob and blob.isdigit() else 0
+
+    def is_untracked(self) -> bool:
+        """Return whether the stored term is from a release that keeps no history of the writes."""
+        return self._records.meta(_TERM_KEY) != self._records.meta(_TRACKED_TERM_KEY)
 
     @property
     def is_claiming(self) -> bool:
@@ -67,14 +73,14 @@ class FailoverTerms:
                 self.highest = term
                 on_stored(term)
 
-        self._out.persist((_term_write(term),), on_commit)
+        self._out.persist(_term_writes(term), on_commit)
 
     def cancel_claim(self) -> None:
         self._on_claim_stored = None
 
     def _save(self) -> None:
-        self._out.persist_or_repeat((_term_write(max(self.highest, self._claimed)),), self._save)
+        self._out.persist_or_repeat(_term_writes(max(self.highest, self._claimed)), self._save)
 
 
-def _term_write(term: int) -> PutMeta:
-    return PutMeta(_TERM_KEY, b"%d" % term)
+def _term_writes(term: int) -> tuple[PutMeta, ...]:
+    return PutMeta(_TERM_KEY, b"%d" % term), PutMeta(_TRACKED_TERM_KEY, b"%d" % term)

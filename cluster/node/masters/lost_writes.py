@@ -1,16 +1,22 @@
 """The rule for whether a `failover` node loses a write when the master's record replaces its own.
 
+A write that the master's history doesn't cover (`cluster.node.masters.stored_history`) is lost, whichever
+master wrote the key last. The exceptions are an `lww` value, which is meant to lose to a later write,
+and a write that its client has repeated at the other master.
+
+A history can cover writes that its node has missed, and says nothing about data of another origin. The
+times of the writes decide those cases. A master gives each write a later time than the record that it
+replaces, even if its clock is behind, so a follower that only lags never has the later write.
+
 A record has the time of the latest write that *replaced* its whole value. A plain value, a deletion
 and an `lww` value are such writes. An update of a counter, set, map or register is not, so these
-values remember the deletion that preceded them (`DELETION_NOTE`). A write from before that time is
-not lost, because a single master would have replaced it too. A later write is lost unless the
-master's value includes it.
+values remember the deletion that preceded them (`DELETION_NOTE`). A write from after that time is
+lost unless the master's value includes it.
 
-A master gives each write a later time than the record that it replaces, even if its clock is behind.
-A follower that only lags therefore never has a later write than its master.
+The count of lost writes is inexact:
 
-Disk faults make the count of lost writes inexact:
-
+- An overwritten write doesn't count if the new master had missed it, but had received a later write
+  of the same term, or had started to copy that term's data.
 - The master sends a write to its followers before its own disk has stored it, so a write that was
   never acknowledged can count.
 - An acknowledged write might not count if its first attempt failed on the master's disk, and a
@@ -27,13 +33,19 @@ from cluster.node.masters.origin_values import (
     replaces_typed_value,
     write_content,
 )
-from cluster.node.masters.replication import DELETION_NOTE, write_stamp_of
+from cluster.node.masters.replication import DELETION_NOTE, stamp_of_dot, write_stamp_of
+from cluster.protocol.records.crdt import Lww
+from cluster.protocol.records.typed_records import decode_crdt_state
 from cluster.protocol.records.versions import Sibling, Versions
+from cluster.values.master_history import WriteHistory
 
 
-def loses_writes(local: Versions, master: Versions | None, *, is_merged_data: bool) -> bool:
+def loses_writes(
+    local: Versions, master: Versions | None, history: WriteHistory, *, is_merged_data: bool
+) -> bool:
     """Return whether the local record has a write that the master's record neither includes nor
-    supersedes. `is_merged_data` is whether the master has merged data of another origin.
+    supersedes. `history` is that of the master. `is_merged_data` is whether the master has merged
+    data of another origin.
     """
     if master is None or not local.siblings:
         return master is None
@@ -44,7 +56,8 @@ def loses_writes(local: Versions, master: Versions | None, *, is_merged_data: bo
         return True  # The master's write might come from an origin that never had this value.
     if not is_merged_data and _is_earlier_in_same_term(local, master):
         return False
-    if _is_superseded(own, kept):
+    is_unseen = not is_merged_data and _has_unseen_write(local, master, history)
+    if _is_superseded(own, kept) and not is_unseen:
         return False
     if joinable_state(own) is None or joinable_state(kept) is None:
         return True
@@ -54,6 +67,19 @@ def loses_writes(local: Versions, master: Versions | None, *, is_merged_data: bo
 def _is_earlier_in_same_term(local: Versions, master: Versions) -> bool:
     own, kept = write_stamp_of(local), write_stamp_of(master)
     return (own.term, own.master) == (kept.term, kept.master) and own.seq < kept.seq
+
+
+def _has_unseen_write(local: Versions, master: Versions, history: WriteHistory) -> bool:
+    """Return whether the local record has a write that the master should have seen, but hasn't."""
+    stamp = write_stamp_of(local)
+    if history.covers(*stamp) or isinstance(decode_crdt_state(local.siblings[0]), Lww):
+        return False
+    unseen = {r.write: stamp_of_dot(r.actor, r.counter) for r in local.receipts}
+    if stamp not in unseen.values():
+        return True
+    for receipt in master.receipts:
+        unseen.pop(receipt.write, None)  # The client has repeated this write.
+    return not all(history.covers(*each) for each in unseen.values())
 
 
 def _is_superseded(own: Sibling, kept: Sibling) -> bool:

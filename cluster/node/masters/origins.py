@@ -29,6 +29,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS
 from cluster.node.masters.copying import FullSyncReader, PartitionRecords
+from cluster.node.masters.discarded_keys import DiscardedKeys
 from cluster.node.masters.origin_values import OriginRecord, import_record, merge_records
 from cluster.node.masters.replication import (
     MasterWrites,
@@ -47,8 +48,6 @@ from cluster.values.members import NOBODY, NodeId
 
 _ORIGINS_KEY: Final = "origins"
 """Metadata key of the encoded `_SavedOrigins`."""
-_DISCARDED_KEY: Final = "discarded"
-"""Metadata key of the number of keys with discarded writes."""
 EARLIER_RELEASE: Final[Origins] = ((0, NOBODY),)
 """The origins of data from a release that doesn't track them."""
 
@@ -78,7 +77,7 @@ class DataOrigins:
         saved = decode_or_none(self._records.meta(_ORIGINS_KEY), _SavedOrigins)
         if saved is not None:
             self._saved = saved
-        elif self._has_keys():
+        elif self.has_keys():
             self._save(_SavedOrigins(complete=EARLIER_RELEASE, lacks_data=False))
         else:
             self._save(_SavedOrigins())
@@ -116,7 +115,7 @@ class DataOrigins:
     def try_begin_copy(self, master_origins: Origins) -> bool:
         """Record the start of a copy. Return False if the master must merge this node's data first."""
         saved = self._saved
-        if not self._has_keys():
+        if not self.has_keys():
             self._save_if_changed(replace(saved, complete=(), copying=master_origins))
             return True
         is_covered = {*saved.complete, *saved.copying}.issubset(master_origins)
@@ -143,7 +142,7 @@ class DataOrigins:
         own: DataOrigin = self._out.now // MS, NOBODY if saved.complete else self._out.name
         return replace(saved, complete=_bounded({*saved.complete, own}), copying=())
 
-    def _has_keys(self) -> bool:
+    def has_keys(self) -> bool:
         return any(map(self._records.keys, range(self._out.config.ring.partitions)))
 
     def _save_if_changed(self, saved: _SavedOrigins) -> None:
@@ -162,36 +161,6 @@ class DataOrigins:
 
 def _bounded(origins: set[DataOrigin]) -> Origins:
     return tuple(sorted(origins)[-ORIGINS_MAX:])
-
-
-class DiscardedKeys:
-    """The number of keys whose writes a node has discarded since an operator last accepted a loss.
-
-    The number is stored on disk, so a failed commit undoes a count together with its records.
-    """
-
-    def __init__(self, records: Records) -> None:
-        self._records = records
-        self.committed = self.count
-        """The number to report. `count` includes queued writes, which a full disk rejects."""
-
-    def on_committed(self, writes: Iterable[DiskWrite]) -> None:
-        for write in writes:
-            if isinstance(write, PutMeta) and write.name == _DISCARDED_KEY:
-                self.committed = int(write.blob or 0)
-
-    @property
-    def count(self) -> int:
-        blob = self._records.meta(_DISCARDED_KEY)
-        return int(blob) if blob and blob.isdigit() else 0
-
-    def increase(self, keys: int) -> PutMeta:
-        """Return the disk write that counts further keys."""
-        return PutMeta(_DISCARDED_KEY, b"%d" % (self.count + keys))
-
-    def reset(self) -> PutMeta:
-        """Return the disk write that sets the number to 0."""
-        return PutMeta(_DISCARDED_KEY, b"0")
 
 
 class OriginMerge:

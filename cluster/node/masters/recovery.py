@@ -21,6 +21,7 @@ from cluster.protocol.messages import CopyPage
 from cluster.protocol.outbox import Outbox
 from cluster.protocol.records.versions import EMPTY, Record, with_receipts
 from cluster.protocol.store.policy import NO_KEYS, KeyPositions
+from cluster.values.master_history import WriteHistory
 from cluster.values.members import MemberState, NodeId
 
 
@@ -70,6 +71,7 @@ class Recovery:
         self._readers: dict[NodeId, FullSyncReader] = {}
         self._copies: dict[NodeId, dict[int, PartitionRecords]] = {}
         self._own: list[PartitionRecords] = []
+        self._histories: dict[NodeId, WriteHistory] = {}
         self.began = out.now
 
     def fetch_voter_data(self, voter: NodeId) -> None:
@@ -94,6 +96,8 @@ class Recovery:
         reader = self._readers.get(sender)
         if reader is not None:
             reader.on_page(page)
+            if page.history is not None:
+                self._histories[sender] = page.history
 
     @property
     def is_complete(self) -> bool:
@@ -132,6 +136,27 @@ class Recovery:
         self._own = [
             scan_partition(config, self._records, p) for p in range(config.ring.partitions)
         ]
+
+    def recovered_history(self, own: WriteHistory) -> WriteHistory:
+        """Return the history of the recovered data. `own` is the history of this node's copy.
+
+        A node learns a term's history before it stores a record of that term. A record of an unlisted
+        term therefore comes from a release that keeps no history.
+        """
+        history = own
+        partitions = list(self._own)
+        for voter in self.voters_read():
+            history = history.joined(self._histories.get(voter, WriteHistory()))
+            partitions += self._copies[voter].values()
+        highest: dict[tuple[int, NodeId], int] = {}
+        for rows in partitions:
+            for term, seq, master in map(write_stamp_of, rows.values()):
+                highest[term, master] = max(seq, highest.get((term, master), 0))
+        unlisted = [term for term, master in highest if not history.covers(term, 0, master)]
+        history = history.joined(WriteHistory(untracked_term=max(unlisted, default=0)))
+        for (term, master), seq in highest.items():
+            history = history.with_write(term, seq, master)
+        return history.with_write(self._term, 0, self._out.name)
 
     def recovered_records(self) -> tuple[tuple[PutRecord, ...], LastWriteSeq]:
         """Return the result of the recovery as a pair. The first item has the records that this

@@ -111,8 +111,13 @@ def write_stamp_of(versions: Versions) -> WriteStamp:
     if not versions.siblings:
         return NO_WRITE
     sibling = versions.siblings[0]
-    match = _parse_term_and_master(sibling.actor)
-    return NO_WRITE if match is None else WriteStamp(match[0], sibling.counter, match[1])
+    return stamp_of_dot(sibling.actor, sibling.counter)
+
+
+def stamp_of_dot(actor_id: str, counter: int) -> WriteStamp:
+    """Return the stamp of a version, or `NO_WRITE` if no master has written that version."""
+    match = _parse_term_and_master(actor_id)
+    return NO_WRITE if match is None else WriteStamp(match[0], counter, match[1])
 
 
 @lru_cache(maxsize=256)
@@ -288,6 +293,8 @@ class MasterWrites:
         """Callback for a failed write to this node's disk, after which local reads may be stale."""
         self.on_committed: Callable[[tuple[DiskWrite, ...]], None] = lambda _writes: None
         """Callback that receives the disk writes that have become durable on this node."""
+        self.on_acknowledged: Callable[[], None] = lambda: None
+        """Callback for when enough nodes have stored a write. It precedes the response."""
         self.confirm_declined: Callable[[Operation], None] = self.finish_declined
         """Callback for a declined write whose record is committed. It leads to `finish_declined`."""
         self.make_heartbeat: Callable[[int, int, int, bool], Heartbeat] = Heartbeat
@@ -311,6 +318,12 @@ class MasterWrites:
         for name in self._members.peers(MemberState.SUSPECT):
             self._members.send(name, body)
         return self.round
+
+    @property
+    def committed_seq(self) -> int:
+        """The sequence number up to which no write of this term is pending."""
+        oldest = next(iter(self._writes.values()), None)
+        return self.seq if oldest is None else oldest.seq - 1
 
     def committed_value(self, partition: int, key: bytes) -> Versions:
         """Return the latest committed value of a key."""
@@ -474,6 +487,7 @@ class MasterWrites:
             return
         del self._writes[operation_id]
         self._finish_write(write, committed=True)
+        self.on_acknowledged()
         if op is not None and not op.answered:
             context = op.earlier_context or write.versions.context
             siblings = int(has_value(write.versions))

@@ -149,12 +149,22 @@ class Losses:
             loss = self._new_loss(partition, {old_disk}, needed=1)
             self.record(replace(loss, started_empty=had_only_replica))
 
-    def record_master_refilled(self, created_at_ms: int) -> None:
+    def record_replaced_master(self, old_disk: DiskId) -> None:
+        """Record and save the loss of every partition, because a former `failover` master might have
+        had the only copy of any write.
+        """
+        self.record_empty_master(old_disk)
+        self.save()
+
+    def record_master_refilled(self, created_at_ms: int, former_masters: set[DiskId]) -> None:
         """Close the losses of an empty master, which has merged data from before its wipe.
-        `created_at_ms` is the time at which the history of that data began.
+        `created_at_ms` is the time at which the history of that data began. A merge can't restore
+        the unreplicated writes on the disks in `former_masters`.
         """
         refilled: list[Loss] = []
         for loss in self._open_losses():
+            if not former_masters.isdisjoint(loss.holders):
+                continue
             claims = [self._members.claims.get(name) for name, _ in loss.holders]
             if all(claim is not None and created_at_ms < claim.disk for claim in claims):
                 refilled.append(replace(loss, returned=loss.holders))

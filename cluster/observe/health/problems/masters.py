@@ -307,7 +307,7 @@ RULES: Final = (
         "writes-discarded",
         check_discarded_writes,
         "critical",
-        "A `failover` cluster has discarded acknowledged writes in order to follow one master.",
+        "Nodes have discarded acknowledged writes in order to follow a master that lacks them.",
         explains=Symptom.ALL_WELL,
         subcodes={"acknowledged": "The writes were discarded in the last few seconds."},
         state="DATA LOSS",
@@ -419,7 +419,7 @@ RULES: Final = (
         "writes-discarded/earlier",
         check_earlier_discards,
         "critical",
-        "A `failover` node has discarded writes to follow a master that lacked them. The nodes "
+        "A node has discarded writes to follow a master that lacked them. The nodes "
         "report this until an operator accepts the loss.",
         explains=Symptom.ALL_WELL,
         state="DATA LOSS",

@@ -5,13 +5,17 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import DEMO, SECOND
+from cluster.node.masters.failover_terms import _TRACKED_TERM_KEY
 from cluster.node.masters.lost_writes import loses_writes
 from cluster.node.masters.replication import WriteStamp, apply_write, make_stamped_record
+from cluster.node.masters.stored_history import _HISTORY_KEY
 from cluster.protocol.inputs import Request
 from cluster.protocol.messages import Accept, DeleteRequest, Heartbeat, PutRequest, UpdateRequest
 from cluster.protocol.records.crdt import CounterAdd, LwwSet, MapUpdate, RegisterSet, SetAdd, Update
+from cluster.protocol.records.receipts import WriteId
 from cluster.protocol.records.versions import EMPTY
 from cluster.protocol.store.ring import partition_of
+from cluster.values.master_history import WriteHistory
 from tests.cluster.node.masters.failover_support import discard_counts, strict_status, write
 from tests.cluster.node.masters.small_cluster import Mastered
 
@@ -61,14 +65,15 @@ def test_update_is_counted_although_the_remaining_master_updated_later(update: U
     [
         pytest.param(ADD, DELETE, [ADD], COUNTED, id="deletion-before-update"),
         pytest.param(ADD, PUT, [ADD], COUNTED, id="put-before-update"),
-        pytest.param(ADD, ADD, [DELETE, ADD], NOT_COUNTED, id="update-before-recreation"),
-        pytest.param(ADD, ADD, [PUT], NOT_COUNTED, id="update-before-put"),
-        pytest.param(PUT, PUT, [PUT], NOT_COUNTED, id="put-before-put"),
+        pytest.param(ADD, ADD, [DELETE, ADD], COUNTED, id="update-before-recreation"),
+        pytest.param(ADD, ADD, [PUT], COUNTED, id="update-before-put"),
+        pytest.param(PUT, PUT, [PUT], COUNTED, id="put-before-put"),
+        pytest.param(PUT, PUT, [DELETE], COUNTED, id="put-before-deletion"),
         pytest.param(LWW, LWW, [LWW], NOT_COUNTED, id="lww-before-lww"),
         pytest.param(LWW, LWW, [], COUNTED, id="last-lww"),
     ],
 )
-def test_write_is_counted_unless_a_later_write_replaced_the_whole_value(
+def test_write_is_counted_unless_it_is_an_earlier_lww_value(
     first: Request, losing: Request, remaining: list[Request], expected: list[int]
 ) -> None:
     cluster = with_two_masters(first)
@@ -77,6 +82,53 @@ def test_write_is_counted_unless_a_later_write_replaced_the_whole_value(
         write(cluster, "n1", request)
     heal(cluster)
     assert discard_counts(cluster) == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("restarts", [False, True], ids=["running", "restarted"])
+def test_write_of_the_old_master_is_counted_if_the_new_master_remains(restarts: bool) -> None:
+    cluster = Mastered("failover")
+    cluster.world.kill("n1")
+    assert cluster.until(lambda: cluster.masters() == ["n2"])
+    cluster.start("n1")
+    cluster.wait(2)
+    write(cluster, "n2", PUT)
+    cluster.cut("n1")
+    if restarts:
+        cluster.world.kill("n1")
+        cluster.start("n1")
+    assert cluster.until(lambda: cluster.masters() == ["n1", "n2"])
+    write(cluster, "n2", PutRequest(b"k", b"tea"))
+    write(cluster, "n1", PutRequest(b"k", b"jam"))
+    heal(cluster)
+    assert discard_counts(cluster) == COUNTED
+
+
+@pytest.mark.slow
+def test_write_that_its_client_repeated_at_the_remaining_master_is_not_counted() -> None:
+    cluster = with_two_masters(PUT)
+    write(cluster, "n2", PutRequest(b"k", b"tea", write_id=WriteId(b"12345678")))
+    write(cluster, "n1", PutRequest(b"k", b"tea", write_id=WriteId(b"12345678", age_us=SECOND)))
+    heal(cluster)
+    assert discard_counts(cluster) == NOT_COUNTED
+
+
+@pytest.mark.slow
+def test_master_whose_data_has_no_history_raises_no_alarm() -> None:
+    cluster = Mastered("failover")
+    write(cluster, "n1", PUT)
+    for name in cluster.world.hosts:
+        cluster.world.kill(name)
+        metas = cluster.world.host(name).disk.durable.metas
+        del metas[_HISTORY_KEY], metas[_TRACKED_TERM_KEY]
+    cluster.start("n2")
+    assert cluster.until(lambda: cluster.masters() == ["n2"])
+    write(cluster, "n2", PutRequest(b"k", b"later"))
+    for name in ("n1", "n3", "n4", "n5"):
+        cluster.start(name)
+    cluster.wait(5)
+    assert cluster.copies("n5") == cluster.copies("n2")
+    assert discard_counts(cluster) == NOT_COUNTED
 
 
 @pytest.mark.slow
@@ -129,5 +181,5 @@ def test_update_at_the_time_of_the_deletion_is_counted() -> None:
     deleted = apply_write(EMPTY, DELETE, WriteStamp(1, 2, "n1"), 5, DEMO.data, "n1.1.1")
     recreated = apply_write(deleted, ADD, WriteStamp(3, 2, "n1"), 6, DEMO.data, "n1.1.3")
     updated = apply_write(EMPTY, ADD, WriteStamp(2, 2, "n2"), 5, DEMO.data, "n2.1.2")
-    assert loses_writes(updated, recreated, is_merged_data=False)
-    assert not loses_writes(deleted, recreated, is_merged_data=False)
+    assert loses_writes(updated, recreated, WriteHistory(2), is_merged_data=False)
+    assert not loses_writes(deleted, recreated, WriteHistory(2), is_merged_data=False)

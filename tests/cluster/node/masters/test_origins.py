@@ -40,11 +40,14 @@ def restart(cluster: Mastered, name: str) -> None:
     cluster.world.start(name, tuple(seed for seed in FOUNDERS if seed != name))
 
 
-def assert_all_nodes_have_all_writes(cluster: Mastered) -> None:
+def assert_all_nodes_have_all_writes(
+    cluster: Mastered, *, is_master_disk_lost: bool = True
+) -> None:
+    """Check the merged data. A master's lost disk might have had further writes."""
     cluster.wait(8)
     assert [cluster.get("n3", key) for key in ("old", "both", "new")] == ["old", "new", "new"]
     assert all(cluster.copies(name) == cluster.copies("n1") for name in FOUNDERS)
-    assert not loss_subcodes(cluster)
+    assert loss_subcodes(cluster) == ({"replicas-lost"} if is_master_disk_lost else set())
 
 
 def loss_subcodes(cluster: Mastered) -> set[str]:
@@ -83,8 +86,12 @@ def test_follower_of_a_wiped_master_does_not_erase_the_data_either() -> None:
 def test_recorded_loss_ends_when_the_master_has_merged_the_earlier_data() -> None:
     cluster = Mastered("failover")
     assert cluster.put("n1", "old", "old") == "ok"
-    cluster.wait(0.5)
     cluster.world.kill("n1")
+    assert cluster.until(lambda: cluster.masters() == ["n2"])
+    cluster.start("n1")
+    cluster.wait(2)
+    cluster.world.kill("n1")
+    cluster.world.kill("n2")
     cluster.world.wipe_disk("n1")
     cluster.start("n1")
     cluster.wait(0.3)
@@ -101,7 +108,7 @@ def test_recorded_loss_ends_when_the_master_has_merged_the_earlier_data() -> Non
     assert (cluster.put("n1", "both", "new"), cluster.put("n1", "new", "new")) == ("ok", "ok")
     for name in FOLLOWERS:
         cluster.start(name)
-    assert_all_nodes_have_all_writes(cluster)
+    assert_all_nodes_have_all_writes(cluster, is_master_disk_lost=False)
 
 
 @pytest.mark.slow

@@ -6,7 +6,10 @@ import pytest
 
 from cluster.config import MS
 from cluster.node.node import SAVED_STATE
+from cluster.protocol.inputs import AcceptLossCommand
+from cluster.protocol.messages import PutRequest
 from cluster.values.members import NodeId
+from tests.cluster.node.masters.failover_support import strict_status
 from tests.cluster.node.masters.three_voters import THREE, ThreeVoters
 
 N1, N2, N3 = map(NodeId, THREE)
@@ -100,6 +103,66 @@ def test_whole_cluster_restarts_from_backups_of_different_ages(restored: bool) -
     for name in THREE:
         cluster.start(name, restored=restored)
     assert cluster.serves("k", N3)
+
+
+def lose_write_to_an_undetected_copy(
+    witness: NodeId, overwritten: NodeId, after_s: float
+) -> ThreeVoters:
+    """Return a cluster that serves without the write to `k`, which only the stopped witness has."""
+    cluster = ThreeVoters(*THREE)
+    assert cluster.put(N1, "k", "old") == "ok"
+    cluster.wait(0.5)
+    cluster.world.kill(N3)
+    cluster.wait(1)
+    backup = cluster.world.host(overwritten).disk.backup()
+    assert cluster.put(N1, "k", "paid") == "ok"
+    cluster.wait(after_s)
+    cluster.world.kill(witness)
+    cluster.replace_disk(overwritten, backup)
+    cluster.start(overwritten)
+    cluster.start(N3)
+    assert cluster.serves("k", "old")
+    return cluster
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_written_again", [False, True])
+@pytest.mark.parametrize(
+    ("witness", "overwritten", "after_s"),
+    [(N1, N2, 0.02), (N2, N1, 0.5)],
+    ids=["master", "follower"],
+)
+def test_return_of_a_write_that_an_undetected_copy_has_lost_raises_an_alarm(
+    witness: NodeId, overwritten: NodeId, after_s: float, is_written_again: bool
+) -> None:
+    cluster = lose_write_to_an_undetected_copy(witness, overwritten, after_s)
+    if is_written_again:
+        assert cluster.put(N3, "k", "new") == "ok"
+    for _ in range(2):
+        cluster.start(witness)
+        cluster.wait(3)
+        assert cluster.node(witness).policy.discarded_writes() == 1
+        cluster.world.kill(witness)
+    cluster.start(witness)
+    cluster.wait(1)
+    exit_status, subcodes = strict_status(cluster)
+    assert exit_status == 1
+    assert "earlier" in subcodes
+    cluster.ask(witness, AcceptLossCommand())
+    assert not cluster.node(witness).policy.discarded_writes()
+
+
+@pytest.mark.slow
+def test_discarded_write_that_was_never_committed_raises_no_alarm() -> None:
+    cluster = ThreeVoters(*THREE)
+    assert cluster.put(N1, "k", "v") == "ok"
+    cluster.cut(N1)
+    cluster.world.ask(N1, PutRequest(b"k", b"uncommitted"), lambda _response: None)
+    assert cluster.until(lambda: set(cluster.masters()) - {N1})
+    cluster.heal()
+    cluster.wait(5)
+    assert cluster.copies(N1) == cluster.copies(N2)
+    assert not cluster.node(N1).policy.discarded_writes()
 
 
 def test_ordinary_restart_votes_while_the_third_voter_is_unresponsive() -> None:

@@ -3,6 +3,7 @@
 `failover` loses writes by design, so the checks compare what it loses with what it reports. They
 don't rely on the product's own rule for a loss. `lineage` notes which client writes each record
 descends from, and `loss_rules` compares that with the count whenever a disk replaces a record.
+`disk_rules` checks the reports about masters that have lost their disks.
 
 The search omits restored backups and mixed versions.
 """

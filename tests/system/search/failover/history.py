@@ -27,6 +27,7 @@ from cluster.sim.invariants.base import SIM
 from cluster.sim.options import SimOptions
 from tests.system.procedures.simulated import run_with_json
 from tests.system.search.failover.clients import NumberedClients
+from tests.system.search.failover.disk_rules import MasterDiskRules
 from tests.system.search.failover.lineage import Lineage, is_unreadable
 from tests.system.search.failover.loss_rules import LossRules, durable_count
 from tests.system.search.failover.master_rules import MasterRules
@@ -108,6 +109,7 @@ class FailoverHistory(MasterHistory):
         self.masters = MasterRules(self)
         LossRules(self)
         TakeoverRules(self)
+        self._master_disks = MasterDiskRules(self)
 
     def awaits_operator(self) -> bool:
         """Return whether `status` reports a second cluster, which began on lost disks or consists of
@@ -157,6 +159,8 @@ class FailoverHistory(MasterHistory):
         self.settle(partial(_describe_disagreement, cluster), SIM.agreed_within_us)
         super().check_recovery(cluster)
         self.settle(partial(_describe_disagreement, cluster), SIM.agreed_within_us)
+        cluster.run(FAILOVER_AFTER_US)
+        self._master_disks.check_reports(self._master(cluster))
         self._unblock_keys(cluster)
         self.settle(partial(self._describe_divergence, cluster), COPIED_WITHIN_US)
         self._check_reports(cluster)

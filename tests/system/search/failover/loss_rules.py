@@ -6,7 +6,7 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from cluster.node.masters.corrupt_records import _ACCEPTED_KEY
-from cluster.node.masters.origins import _DISCARDED_KEY
+from cluster.node.masters.discarded_keys import _DISCARDED_KEY
 from cluster.node.masters.replication import WriteStamp, write_stamp_of
 from cluster.protocol.effects import DiskWrite, DropRecord, Persist, PutMeta, PutRecord
 from cluster.protocol.messages import Heartbeat, Origins
@@ -16,6 +16,7 @@ from cluster.sim.disk import Disk
 from cluster.sim.hosts import Host
 from cluster.values.members import NodeId
 from tests.system.search.failover.clients import writes_in
+from tests.system.search.failover.exposure import Exposure
 from tests.system.search.failover.lineage import AppliedWrite, NewRecord, replaces_whole_value
 from tests.system.search.failover.master_rules import only_grows
 from tests.system.search.steps import Step
@@ -50,7 +51,10 @@ class LossRules:
         """The origins in the latest heartbeat of each node."""
         self._origins: dict[tuple[bytes, Sibling], Origins] = {}
         """The origins of the master that created each record."""
+        self._senders: dict[tuple[Disk, bytes, Sibling], set[str]] = defaultdict(set)
+        """The masters from which each disk has received a record."""
         world = history.world
+        self._exposure = Exposure(world)
         world.on_durable.append(self._on_durable)
         world.on_effect[PutRecord].append(self._on_record)
         world.on_effect[DropRecord].append(self._check_drop)
@@ -61,9 +65,11 @@ class LossRules:
         self._announced[step.name] = heartbeat.origins
 
     def _on_record(self, step: Step, write: PutRecord) -> None:
-        """Handle a former master that copies its own record, whose first commit has failed."""
+        """Handle a copied record. It can be a former master's own, whose first commit has failed."""
         if not step.host.node.policy.rule().leads:
-            self._created.discard((step.host.disk, write.key, write.record.versions.siblings[0]))
+            record = step.host.disk, write.key, write.record.versions.siblings[0]
+            self._created.discard(record)
+            self._senders[record].add(step.sender)
 
     def _on_new_record(self, record: NewRecord) -> None:
         key, versions = record.key, record.versions
@@ -119,7 +125,7 @@ class LossRules:
                 if lost:
                     possible.append(write.key)
                 is_rejected = self._history.masters.was_rejected_by_its_master(write.key, old)
-                if not is_rejected and self._must_count(host, write.key, new, lost):
+                if not is_rejected and self._must_count(host, write.key, old, new, lost):
                     certain.append(write.key)
         count = durable_count(disk)
         counted, self._counts[disk] = count - self._counts[disk], count
@@ -151,20 +157,34 @@ class LossRules:
         self._history.masters.on_record_copied(host, key, new)
         if old.siblings and new.siblings and _is_same_write(old.siblings[0], new.siblings[0]):
             return []
-        kept = self._lineage.ancestry(key, new)
-        return kept.lacks(self._lineage.ancestry(key, old).writes)
+        kept, writes = self._lineage.ancestry(key, new), self._lineage.ancestry(key, old).writes
+        return kept.lacks(writes) if _is_lww(old) else sorted(writes - kept.writes)
 
-    def _must_count(self, host: Host, key: bytes, new: Versions, lost: list[AppliedWrite]) -> bool:
+    def _must_count(
+        self, host: Host, key: bytes, old: Versions, new: Versions, lost: list[AppliedWrite]
+    ) -> bool:
         if self._history.was_corrupted(host, key) or key in self._lineage.restarted_keys:
             return False
         if new.siblings and (host.disk, key, new.siblings[0]) in self._lossy_merges:
             self._lossy_merges.remove((host.disk, key, new.siblings[0]))
             return True
         # A deletion in the same microsecond as the replacing write might have preceded that write.
-        replaced_at = self._lineage.ancestry(key, new).replaced_at
-        certain = {w for w in lost if not (w.is_deletion and w.written_at == replaced_at)}
+        kept = self._lineage.ancestry(key, new)
+        later = kept.lacks(frozenset(lost))
+        certain = {w for w in later if not (w.is_deletion and w.written_at == kept.replaced_at)}
+        if lost and self._was_overwritten_unseen(host, key, old, new):
+            certain.update(w for w in lost if w.stamp == write_stamp_of(old))
         uncounted = {w for w in certain if not self._was_rejected(w)} - self._counted_in_merges
         return not self._history.masters.acknowledged.isdisjoint(uncounted)
+
+    def _was_overwritten_unseen(self, host: Host, key: bytes, old: Versions, new: Versions) -> bool:
+        """Return whether the master knows that it has missed the last write of the old record."""
+        if not new.siblings or self._lineage.has_merged:
+            return False
+        if {each.write for each in old.receipts[-1:]} & {each.write for each in new.receipts}:
+            return False  # The client has repeated that write.
+        senders = self._senders[host.disk, key, new.siblings[0]]
+        return all(self._exposure.has_missed(name, write_stamp_of(old)) for name in senders)
 
     def _is_acceptance(self, host: Host, writes: tuple[DiskWrite, ...]) -> bool:
         is_reset = _has_meta(writes, _DISCARDED_KEY) and not durable_count(host.disk)
@@ -184,6 +204,11 @@ class LossRules:
             "other-origin-erased",
             f"{step.name} drops {key.decode()} for {master.name}, whose data has another origin",
         )
+
+
+def _is_lww(versions: Versions) -> bool:
+    typed = type_and_value(versions)
+    return typed is not None and typed[0] == "lww"
 
 
 def _is_same_write(a: Sibling, b: Sibling) -> bool:

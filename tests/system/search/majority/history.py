@@ -19,6 +19,7 @@ from cluster.sim.options import SimOptions, options_from_seed
 from cluster.values.members import NodeId
 from tests.system.search.faults import Fault, Faults, Injection, Target
 from tests.system.search.key_history import KeyHistory, ListCheck
+from tests.system.search.majority.alarm_rules import AlarmRules
 from tests.system.search.majority.clients import FewKeyClients
 from tests.system.search.majority.disks import DiskChecks, durable_vote_state, vote_states_in
 from tests.system.search.majority.master_rules import MasterRules
@@ -31,6 +32,7 @@ from tests.system.search.world import SearchWorld
 ELECTION_TIMEOUT_US = 150 * MS
 """A short timeout makes elections cheap, compared with the gossip between them."""
 DURATION_US = 25 * ELECTION_TIMEOUT_US
+UNDETECTED_COPY_SHARE = 0.2
 
 
 class MajorityFaults(Faults):
@@ -108,6 +110,7 @@ class MajorityHistory(KeyHistory):
         self.disks = DiskChecks(self)
         self.masters = MasterRules(self)
         self.promises = VoterRules(self)
+        self._alarms = AlarmRules(self)
         self.world.on_send[Heartbeat].append(self._list_keys_of_full_master)
         probes = {self.clients.request: 0.4, self.list_keys: 0.03}
         weights = self.faults.weights()
@@ -138,6 +141,12 @@ class MajorityHistory(KeyHistory):
 
     def is_ready(self, cluster: SimulatedCluster) -> bool:
         return self._has_faults_while_founding or cluster.has_one_master()
+
+    def check_recovery(self, cluster: SimulatedCluster) -> None:
+        super().check_recovery(cluster)
+        rng = Random(f"{self.plan.seed}/copy")
+        if len(self.voters) == 3 and rng.random() < UNDETECTED_COPY_SHARE:
+            self._alarms.check_undetected_copy(cluster, rng)
 
     def may_exit(self, name: str, kind: HaltKind) -> bool:
         return kind == "founders-differ" and self.world.host(name).config is not None

@@ -1,7 +1,7 @@
-"""The advice about writes that a `failover` cluster is about to discard, or has discarded.
+"""The advice about writes that a cluster with a master is about to discard, or has discarded.
 
-When two masters meet, the one whose name sorts first stays (`cluster.node.masters.failover`). Healing a
-split, or resuming a paused master, therefore loses the other master's writes.
+When two `failover` masters meet, the one whose name sorts first stays (`cluster.node.masters.failover`).
+Healing a split, or resuming a paused master, therefore loses the other master's writes.
 """
 
 from __future__ import annotations
@@ -20,18 +20,9 @@ from cluster.values.members import NodeId
 
 def discard_advice(case: Case) -> Iterator[AdviceStep]:
     """Yield the warnings that must precede a repair, and the step that follows a loss."""
-    assessment, view = case.assessment, case.assessment.view
-    if assessment.architecture != "failover":
-        return
-    if len(assessment.masters) > 1:
-        yield _several_masters_warning(assessment)
-    elif assessment.is_split:
-        yield AdviceStep(
-            "Before you heal the network, stop the clients that write. Each side chooses a master, "
-            "and the writes of all but one will be discarded.",
-            at_risk=list(view.nodes),
-        )
-    yield from _absent_master_warnings(assessment)
+    assessment = case.assessment
+    if assessment.architecture == "failover":
+        yield from _repair_warnings(assessment)
     if any(alarm.code == "writes-discarded" for alarm in case.alarms):
         parts = [
             "The discarded writes can't be recovered from the cluster. Have the clients repeat those "
@@ -39,7 +30,21 @@ def discard_advice(case: Case) -> Iterator[AdviceStep]:
             "Repair a counter, set or map with updates, because a PUT turns it into a plain value.",
             f"Then run {accept_loss_command(assessment)}.",
         ]
+        if assessment.architecture == "majority":
+            parts.insert(0, "A voter might have started from an older copy without --restored.")
         yield AdviceStep.of_parts(parts)
+
+
+def _repair_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
+    if len(assessment.masters) > 1:
+        yield _several_masters_warning(assessment)
+    elif assessment.is_split:
+        yield AdviceStep(
+            "Before you heal the network, stop the clients that write. Each side chooses a master, "
+            "and the writes of all but one will be discarded.",
+            at_risk=list(assessment.view.nodes),
+        )
+    yield from _absent_master_warnings(assessment)
 
 
 def _several_masters_warning(assessment: Assessment) -> AdviceStep:
