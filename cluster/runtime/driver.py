@@ -92,6 +92,7 @@ from cluster.runtime.storage.store import Store
 from cluster.runtime.timers import Timers
 from cluster.values.faults import ActiveFaultDescriptions, FaultKind
 from cluster.values.members import Address, EpochAndSeq, NodeId
+from cluster.values.protection import ProtectionState
 from cluster.values.request_errors import NOT_STORED
 
 if TYPE_CHECKING:
@@ -163,6 +164,7 @@ class Driver:
         store: Store,
         rng: Random,
         keyring: Keyring | None = None,
+        measure_protection: Callable[[], ProtectionState] = ProtectionState,
     ) -> None:
         self.name = name
         self.epoch = store.epoch
@@ -177,6 +179,7 @@ class Driver:
         self._machine: StateMachine | None = None
         self._links: PeerLinks | None = None
         self._keyring = keyring
+        self._measure_protection = measure_protection
         self._reachability = ReachabilityDetector()
         self._datagrams = UdpTransport(self, self._faults, keyring, self._reachability, name)
         self._server: asyncio.Server | None = None
@@ -399,6 +402,7 @@ class Driver:
                 commit_us=self._store.commit_timer.take_sample_us(),
                 disk_usage=self._store.usage.latest,
                 clock_step_us=clock.system_step_us(),
+                protection=self._measure_protection(),
             )
         )
         self._lag_us = 0
@@ -407,11 +411,9 @@ class Driver:
         """Reload the secrets if their file has changed, and close connections that use a revoked
         one.
         """
-        try:
-            changed = keyring.refresh()
-        except ValueError as error:
-            self._warn_once(str(error))
-            return
+        changed = keyring.refresh()
+        if keyring.error is not None:
+            self._warn_once(str(keyring.error))
         self._datagrams.refresh(changed=changed)
         if changed and self._links is not None:
             self._links.close_revoked_connections()

@@ -26,6 +26,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from functools import lru_cache
 from hashlib import sha256
 from pathlib import Path
@@ -91,10 +92,8 @@ class Keyring:
         any entry.
         """
         self.secrets = self._read_secrets()
-        self._unreadable = False
-        """Whether the last attempt to read the file failed, for example for lack of file
-        descriptors.
-        """
+        self.error: SecretError | None = None
+        """The reason why the latest content of the file is unusable, or None if it is valid."""
 
     @property
     def first(self) -> Secret:
@@ -107,21 +106,28 @@ class Keyring:
     def refresh(self) -> bool:
         """Reload the file if it has changed, and return whether the secrets are now different.
 
-        If the changed file is unusable, raise `SecretError` once and keep the previous secrets.
+        An unusable file adds no secret, and sets `error`.
         """
-        changed = self._file.poll_for_change()
-        if not changed and not self._unreadable:
+        # A read can fail without any change of the file, for example for lack of file descriptors.
+        was_unreadable = self.error is not None and self.error.kind == "file-unreadable"
+        if not self._file.poll_for_change() and not was_unreadable:
             return False
         before = self._secret_ids_and_flags()
         try:
-            self.secrets = self._read_secrets()
+            self.secrets, self.error = self._read_secrets(), None
         except SecretError as error:
-            self._unreadable = error.kind == "file-unreadable"
-            if changed:
-                raise
-            return False
-        self._unreadable = False
+            self.error = error
+            with suppress(SecretError):
+                self._drop_removed_secrets(self._file.lines())
         return before != self._secret_ids_and_flags()
+
+    def _drop_removed_secrets(self, lines: list[bytes]) -> None:
+        """Keep only the secrets that an invalid file still has, unless that would isolate the node."""
+        listed = {Secret(line).id for line in lines}
+        if kept := tuple(secret for secret in self.secrets if secret.id in listed):
+            self.secrets = kept
+            if CLEAR not in lines:
+                self.sends_clear = self.accepts_clear = False
 
     def _secret_ids_and_flags(self) -> tuple[object, ...]:
         return (self.sends_clear, self.accepts_clear, *(secret.id for secret in self.secrets))

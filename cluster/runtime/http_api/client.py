@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from contextlib import suppress
 from itertools import count
 from typing import TYPE_CHECKING, Final, cast
 
@@ -265,8 +264,7 @@ class PeerClient:
             if self._connection is not None and not self._connection.closed:
                 return self._connection
             if self._keyring is not None:
-                with suppress(ValueError):  # Keep the previous secrets while the file is rewritten.
-                    self._keyring.refresh()
+                self._keyring.refresh()
             host, _, port = self.address.rpartition(":")
             connection: _Connection | None = None
             try:

@@ -228,10 +228,21 @@ def test_secret_file_is_reloaded_unless_it_is_invalid(
     assert secrets.refresh()
     newest = secrets.first.id
     path.write_bytes(b"short\n")
-    with raises_kind(SecretError, "secret-too-short"):
-        secrets.refresh()
     assert not secrets.refresh()
+    assert secrets.error is not None
+    assert secrets.error.kind == "secret-too-short"
     assert secrets.first.id == newest
+
+
+def test_secret_that_an_invalid_file_lacks_is_dropped(tmp_path: Path) -> None:
+    path = tmp_path / "s"
+    secrets = ring(path, NEW, OLD, b"clear")
+    path.write_bytes(NEW + b"\nshort\n")
+    assert secrets.refresh()
+    assert (len(secrets.secrets), secrets.accepts_clear) == (1, False)
+    ring(path, NEW)
+    assert not secrets.refresh()
+    assert secrets.error is None
 
 
 @pytest.mark.parametrize(
