@@ -5,8 +5,8 @@ set, adds an element and writes it back. Any write between that read and write i
 The clock skew determines only which writes are lost, as a second run with synchronized clocks
 shows.
 
-The right variant sends only the added element (`SetAdd`, an add-wins set with dots). It needs no
-clock and no prior read.
+The right variant sends only the added element (`SetAdd`, an add-wins set with dots). The client
+needs no clock and no prior read.
 
 No message is lost and no node is down. An addition counts once it is acknowledged, and survives
 if every node returns it at the end.
