@@ -13,6 +13,7 @@ from cluster.values.key_names import KeyName
 from cluster.values.link_evidence import LinkEvidence
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from cluster.values.pipelines import StageRow, Way
+from cluster.values.protection import ProtectionState
 from cluster.values.rooms import Token
 from cluster.values.snapshot import (
     NO_MASTER,
@@ -190,6 +191,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """Time at which each kind of injected link fault last ended. Empty for earlier releases."""
     damaged_partitions: int = 0
     """Number of partitions in which the node has found a corrupt record that is not repaired yet."""
+    protection: ProtectionState | None = None
+    """The node's tokens, secret and TLS. None for simulated nodes and earlier releases."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -303,6 +306,8 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     """The unreachable members because of which this node can't report that a key doesn't exist."""
     damaged_partitions: int = 0
     """Number of partitions in which the node has found a corrupt record that is not repaired yet."""
+    protection: ProtectionState | None = None
+    """The node's protections, as in `SnapshotTaken.protection`."""
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):

@@ -101,6 +101,7 @@ def _with_reported_state(
         disk_full=report.disk_full if report.disk_error else node.disk_full,
         disk_cause=report.disk_cause if report.disk_error else node.disk_cause,
         disk_usage=report.disk_usage,
+        protection=report.protection,
         new_disks=report.new_disks,
         unproven=report.unproven,
         lost_partitions=report.lost_partitions,

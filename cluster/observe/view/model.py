@@ -47,6 +47,7 @@ from cluster.values.observer.observed import (
 )
 from cluster.values.observer.request_failures import RequestFailure
 from cluster.values.pipelines import StageRow, Way
+from cluster.values.protection import ProtectionState
 from cluster.values.snapshot import (
     NO_MASTER,
     NO_OPERATIONS,
@@ -461,6 +462,8 @@ class NodeView(Struct, frozen=True, gc=False):
     """The step of the node's system clock that has left its timestamps wrong until a restart, or 0."""
     damaged_partitions: int = 0
     """Number of partitions in which the node has found a corrupt record that is not repaired yet."""
+    protection: ProtectionState | None = None
+    """The node's tokens, secret and TLS, or None if the node doesn't report them."""
 
     @property
     def timestamps_ahead_us(self) -> int:
