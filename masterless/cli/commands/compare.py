@@ -63,6 +63,7 @@ def add_compare_command(commands: Commands) -> None:
         "Compare five cluster architectures under the same faults and workload",
     )
     command.epilog = COMPARE_EPILOG
+    command.reserve_failure_status()
     add = command.add_argument
     add(
         "--faults",
@@ -247,6 +248,7 @@ def add_pair_command(commands: Commands) -> None:
         "pair", pair_command, "Run an experiment that compares a design mistake with its fix"
     )
     command.epilog = PAIR_EPILOG
+    command.reserve_failure_status()
     names = ", ".join(PAIR_NAMES)
     command.add_argument(
         "name",

@@ -78,5 +78,5 @@ def print_script_result(
         lines = wrap_lines(filter(None, lines), WIDTH)
     for line in lines:
         print_line(convert_for_glyph_set(line, glyphs))
-    for error in script.errors:
+    for error in (*script.errors, *script.doubts):
         warn(error)

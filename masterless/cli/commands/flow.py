@@ -12,7 +12,14 @@ from cluster.util.input_limits import parse_json
 from cluster.values.observer.request_failures import RequestFailure
 from masterless.cli.argument_types import address_to_type
 from masterless.cli.default_address import add_optional_address
-from masterless.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError, NotANodeError, OptionError
+from masterless.cli.errors import (
+    EXIT_FAILURE,
+    EXIT_OK,
+    EXIT_UNVERIFIED,
+    CommandError,
+    NotANodeError,
+    OptionError,
+)
 from masterless.cli.http_requests import (
     FailoverAddresses,
     make_request_sender,
@@ -30,13 +37,15 @@ FLOW_EPILOG: Final = """\
 For example, `flow 7500 start quiz --on n1 n2 n3` starts a pipeline with a producer of 1,000 items per second
 on n1, a stage that takes 5 ms per item on n2, and a fast consumer on n3. Each additional node adds an
 intermediate stage. To define any other pipeline, POST it to /flows as JSON. The exit status is 1 if a
-pipeline is stalled because one of its nodes is not responding or a link between its stages is broken.
+pipeline is stalled because one of its nodes is down or a link between its stages is broken. It is 4 if the only
+problem is that the command can't read a node that might be running.
 """
 
 
 def add_flow_command(commands: Commands) -> None:
     command = commands.add("flow", flow_command, "Show, start or stop stream-processing pipelines")
     command.epilog = FLOW_EPILOG
+    command.reserve_failure_status(lambda args: not args.act)
     add_optional_address(command)
     command.add_flag("--json", JSON_HELP)
     command.add_argument(
@@ -112,7 +121,7 @@ def flow_command(args: argparse.Namespace) -> ExitStatus:
         return _start_or_stop_pipeline(args)
     from cluster.observe.wording.layout import output_width
     from cluster.runtime.clock import now
-    from masterless.cli.text.flow import PipelineMonitor, stalled_pipelines
+    from masterless.cli.text.flow import PipelineMonitor
     from masterless.cli.text.json_text import to_json
 
     if args.watch and not args.json and is_ansi_terminal():
@@ -127,8 +136,20 @@ def flow_command(args: argparse.Namespace) -> ExitStatus:
         lines = history.record_and_format(pipelines, now(), output_width())
         print_result(to_json(pipelines) if args.json else lines, streaming=args.watch)
         if not args.watch:
-            return EXIT_FAILURE if stalled_pipelines(pipelines) else EXIT_OK
+            return _exit_status(pipelines)
     return EXIT_OK
+
+
+def _exit_status(report: dict[str, Any]) -> ExitStatus:
+    """Return the exit status for a report. A stage on a node that only this command can't read might
+    be running.
+    """
+    from masterless.cli.text.flow import stalled_pipelines
+
+    if not stalled_pipelines(report):
+        return EXIT_OK
+    stalled_nodes = {node for flow in report["flows"] for node in flow["stalled_at"]}
+    return EXIT_UNVERIFIED if stalled_nodes.issubset(report["unread"]) else EXIT_FAILURE
 
 
 def _watch_in_place(address: str) -> ExitStatus:

@@ -131,11 +131,12 @@ def add_inspection_commands(commands: Commands) -> None:
         type=_parse_node_names,
         action="extend",
         metavar="NODE[,NODE]",
-        help="Show what would fail if these nodes, hosts or pods stopped, and exit with 1 unless nothing would fail and no data could be lost",
+        help="Show what would fail if these nodes, hosts or pods stopped, and exit with 1 if something would fail or data could be lost, or with 4 if that is unknown",
     )
     command.add_flag("--strict", "Exit with 1 instead of 4 if anything is unverified")
     command.limit_options(["--strict"], "if --without is absent", lambda args: not args.without)
     command.epilog = STATUS_ENDS
+    command.reserve_failure_status()
 
     command = commands.add(
         "members", members_command, "Show each node's view of the cluster membership"
@@ -176,6 +177,7 @@ def add_inspection_commands(commands: Commands) -> None:
         help="Print a report for a ticket, with the impact, the observed cause, the stages, their diagrams and a timeline",
     )
     command.epilog = INCIDENTS_END
+    command.reserve_failure_status()
 
 
 def _parse_address_or_recording(text: str) -> str | Path:
@@ -267,7 +269,9 @@ def _report_status(args: argparse.Namespace) -> ExitStatus:
 def _exit_status(report: Status, *, is_strict: bool = False) -> ExitStatus:
     """Return the exit status that belongs to a report, for every form of `status`."""
     if report.without is not None:
-        return EXIT_OK if report.without.outcome == "safe" else EXIT_FAILURE
+        if report.without.outcome == "fails" or report.without.data_risks:
+            return EXIT_FAILURE
+        return EXIT_OK if report.without.outcome == "safe" else EXIT_UNVERIFIED
     if report.fine:
         return EXIT_OK
     if not report.nodes:

@@ -28,6 +28,7 @@ def add_learn_command(commands: Commands) -> None:
     parser = commands.add(
         "learn", run_learn_command, "Take the hands-on tutorial on a live cluster"
     )
+    parser.reserve_failure_status(lambda args: args.check)
     add = parser.add_argument
     add(
         "lesson",

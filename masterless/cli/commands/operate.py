@@ -56,6 +56,7 @@ def add_rebalance_commands(commands: Commands) -> None:
     command = commands.add(
         "plan", plan_command, "Preview the data movement that adding or draining nodes would cause"
     )
+    command.reserve_failure_status()
     add_address_argument(command, json=True)
     for name, text in (
         ("--join", "Name of a node to add; can be repeated"),

@@ -34,6 +34,7 @@ from cluster.util.errors import ExitStatus
 from cluster.values.fault_actions import FaultRequest, resolve_toggle
 from cluster.values.members import Address
 from masterless.cli.change_log import ChangeLog
+from masterless.cli.errors import EXIT_FAILURE, EXIT_UNVERIFIED
 from masterless.cli.plain_log import PERIOD_S, LogFile, PlainLog, PlainStream, note_line
 from masterless.cli.text.present import earlier_incident_lines, opening_lines
 from tui.dashboard.demo.fault_script import TIMEOUT_S, DemoScript, ScriptTarget
@@ -225,9 +226,9 @@ async def run_text_demo(
 ) -> ExitStatus:
     """Run the demo and print its events until Ctrl-C or for `duration_s` seconds.
 
-    After a timed run, read back every acknowledged write and return 1 if any is missing. A `script`
-    ends the run itself, and keeps its own result. `log` receives the lines that `print_line` doesn't,
-    which are all lines during a `tour`. May raise `LabError`.
+    After a timed run, read back every acknowledged write and return 1 if any is missing, or 4 if
+    some can't be read. A `script` ends the run itself, and keeps its own result. `log` receives the
+    lines that `print_line` doesn't, which are all lines during a `tour`. May raise `LabError`.
     """
     source, listing = LiveSource(), ClusterListing("demo")
     feed = _ViewFeed(source)
@@ -278,7 +279,9 @@ async def run_text_demo(
             audit = await demo.check_lost_writes()
             await cancel_and_wait(printing)  # It prints the remaining events before the result.
             print_note(f"audit: {audit}")
-            return 1 if audit.unreadable_keys else 0
+            if audit.missing:
+                return EXIT_FAILURE
+            return EXIT_UNVERIFIED if audit.unanswered else 0
         finally:
             await cancel_and_wait(printing, stopped)
             await demo.stop()

@@ -14,6 +14,7 @@ from masterless.cli.default_address import add_optional_address
 from masterless.cli.errors import (
     EXIT_FAILURE,
     EXIT_OK,
+    EXIT_UNVERIFIED,
     EXIT_USAGE,
     CommandError,
     NotANodeError,
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
 
 ROOMS_END: Final = """\
 The exit status is 1 if a room is running on more than one node, was stopped after too many crashes,
-has diverged, or is waiting for unreachable replicas. It is also 1 if a node did not respond or is marked as dead, because
+has diverged, or is waiting for unreachable replicas. Otherwise, it is 4 if a node did not respond or is marked as dead, because
 that node might still be running rooms behind a network split. Removed nodes are listed, but do not
 affect the exit status.
 """
@@ -56,10 +57,10 @@ A room whose states cannot be merged is stopped until you choose one of them:
 You can send the request to any node, which forwards it to the room. The reply is
 printed on standard output, and the name of the room's node on standard error.
 
-The exit status is 1 if the room is not open, is unreachable, crashed while
-handling the message, or is stopped. The error message states whether the
-message was processed. The exit status is 2 if the room rejects the message as
-invalid, and 3 if no node responds.
+The exit status is 1 if the message had no effect, because the room is not open,
+is unreachable, crashed while handling the message, or is stopped. It is 2 if the
+room rejects the message as invalid, 3 if no node responds, and 4 if the message
+might have been processed.
 """
 
 SCORES: Final = '{"scores": {}}'
@@ -83,6 +84,7 @@ def add_room_commands(commands: Commands) -> None:
         "--node", default="", metavar="NODE", help="List only the rooms that run on NODE"
     )
     command.epilog = ROOMS_END
+    command.reserve_failure_status()
 
     command = commands.add(
         "room", room_command, "Open or close a room (a named, stateful actor), or send it a message"
@@ -126,7 +128,12 @@ def rooms_command(args: argparse.Namespace) -> ExitStatus:
 
     from masterless.cli.text.json_text import to_json
     from masterless.cli.text.rooms import build_rooms_report as rooms_report
-    from masterless.cli.text.rooms import explain_missing_rooms, find_duplicate_rooms, rooms_text
+    from masterless.cli.text.rooms import (
+        explain_missing_rooms,
+        find_duplicate_rooms,
+        has_unhealthy_room,
+        rooms_text,
+    )
 
     listing = _fetch_room_listing(args.address)
     doubled = find_duplicate_rooms(listing)
@@ -138,9 +145,11 @@ def rooms_command(args: argparse.Namespace) -> ExitStatus:
     report = rooms_report(listing, known_duplicates=doubled, node=args.node)
     if args.node and (reason := explain_missing_rooms(listing, args.node)):
         is_member = args.node in (*listing.silent, *listing.unasked, *listing.removed)
-        raise CommandError(reason, EXIT_FAILURE if is_member else EXIT_USAGE)
+        raise CommandError(reason, EXIT_UNVERIFIED if is_member else EXIT_USAGE)
     print_result(to_json(report) if args.json else rooms_text(report))
-    return EXIT_OK if report.fine else EXIT_FAILURE
+    if report.fine:
+        return EXIT_OK
+    return EXIT_FAILURE if has_unhealthy_room(listing, doubled) else EXIT_UNVERIFIED
 
 
 def _fetch_room_listing(address: str) -> Any:

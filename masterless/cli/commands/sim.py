@@ -106,6 +106,7 @@ def add_sim_command(commands: Commands) -> None:
         "sim", sim_command, "Run a simulated cluster in the dashboard, or test it under faults"
     )
     command.epilog = ENDS
+    command.reserve_failure_status(lambda args: args.check)
     add = command.add_argument
     add(
         "link",

@@ -15,6 +15,7 @@ from masterless.cli.argument_types import parse_seconds, port
 from masterless.cli.errors import (
     EXIT_FAILURE,
     EXIT_UNREACHABLE,
+    EXIT_UNVERIFIED,
     EXIT_USAGE,
     CommandError,
     OptionError,
@@ -207,10 +208,10 @@ keyboard shortcuts:
 When you save the deck, the talk reloads it and stays on the current slide.
 
 With --check, the exit status is 0 if every claim (an assertion on a slide)
-passes, 1 if a claim fails, 2 if a live demo step takes too long, and 3 if the
-deck has an error. --check also prints style warnings, and reports steps that
-end without their picture. With --lint, the exit status is 1 if there are any
-warnings.
+passes, 1 if a claim fails, 2 if a live demo step takes too long, 3 if the deck
+has an error, and 4 if another error stops the check. --check also prints style
+warnings, and reports steps that end without their picture. With --lint, the
+exit status is 1 if there are any warnings.
 
 Run '{prog} help writing-decks' to learn how to write a deck.
 """
@@ -343,6 +344,7 @@ def add_talk_command(commands: Commands) -> None:
     command.group_options(OPTION_GROUPS)
     command.usage = "%(prog)s [DECK.md] [OPTIONS]"
     command.epilog = TALK_EPILOG.format(prog=commands.top.prog)
+    command.reserve_failure_status(lambda args: args.check or args.lint, EXIT_UNVERIFIED)
     command.formatter_class = argparse.RawDescriptionHelpFormatter
     _limit_talk_options(command)
 
@@ -670,7 +672,7 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> tuple[DeckRep
     if args.junit is not None:
         cli_files.write_output_file(args.junit, reporting.as_junit(report), JUNIT_REPORT)
     if rehearsal is not None and rehearsal.error_message:
-        return report, report.exit_status or EXIT_FAILURE  # The requested recording is incomplete.
+        return report, report.exit_status or EXIT_UNVERIFIED  # The recording is incomplete.
     return report, report.exit_status
 
 

@@ -134,10 +134,9 @@ def build_rooms_report(
         dict.fromkeys(row.room for row in listing.rooms if row.blocked and row.behaviour)
     )
     node_names = {row.node for row in listing.rooms}.union(listing.heard)
-    unhealthy = duplicates or failed or blocked or _find_unrunnable_rooms(listing)
     return RoomsReport(
         sentence=_format_summary(listing, names, duplicates, failed, blocked),
-        fine=not (unhealthy or listing.silent or listing.unasked),
+        fine=not (has_unhealthy_room(listing, duplicates) or listing.silent or listing.unasked),
         names=names,
         twice=duplicates,
         failed=failed,
@@ -153,6 +152,14 @@ def build_rooms_report(
         rooms=[row for row in listing.rooms if node in ("", row.node)],
         digest=listing.digest,
     )
+
+
+def has_unhealthy_room(listing: RoomListJson, duplicates: Sequence[str]) -> bool:
+    """Return whether a listed room is duplicated, failed, blocked or unable to run."""
+    is_stuck = any(
+        row.state == "failed" or (row.blocked and row.behaviour) for row in listing.rooms
+    )
+    return is_stuck or bool(duplicates or _find_unrunnable_rooms(listing))
 
 
 def _find_unrunnable_rooms(listing: RoomListJson) -> list[str]:

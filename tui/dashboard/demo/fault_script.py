@@ -65,6 +65,8 @@ class DemoScript:
     """The length of the run, or None to end it when the last fault has settled."""
     errors: list[str] = field(default_factory=list)
     """The reasons for which the run has failed."""
+    doubts: list[str] = field(default_factory=list)
+    """The reasons for which it is unknown whether writes were lost."""
     audit_text: str = ""
     """The result of the final audit, if it has finished."""
     final_view: ClusterView | None = None
@@ -76,7 +78,9 @@ class DemoScript:
 
     @property
     def exit_status(self) -> ExitStatus:
-        return 1 if self.errors else 0
+        if self.errors:
+            return 1
+        return 4 if self.doubts else 0
 
     async def run_until_cancelled(self, target: ScriptTarget) -> None:
         """Inject the faults, and leave the cluster to the user. Its latest audit then counts."""
@@ -95,7 +99,7 @@ class DemoScript:
                 target.on_end()
                 await self._audit(target)
         except asyncio.CancelledError:
-            self.errors.append("the run was stopped before its audit had finished")
+            self.doubts.append("the run was stopped before its audit had finished")
             raise
         finally:
             self.final_view = target.view()
@@ -146,19 +150,23 @@ class DemoScript:
                 await target.demo.workload.pause()
                 audit = await target.demo.check_lost_writes()
         except TimeoutError:
-            self.errors.append(
+            self.doubts.append(
                 f"the audit did not finish within {TIMEOUT_S} s, so it is unknown whether writes "
                 "were lost"
             )
             return
         self.audit_text = str(audit)
-        if audit.unreadable_keys:
-            error = "the audit could not read back every acknowledged write"
-            if unresolved_incidents(target.view(), clock.now()):
-                error += (
-                    ". The cluster had not recovered, so the writes might only be out of reach."
-                )
-            self.errors.append(error)
+        if not audit.unreadable_keys:
+            return
+        problem = "the audit could not read back every acknowledged write"
+        if unresolved_incidents(target.view(), clock.now()):
+            self.doubts.append(
+                f"{problem}. The cluster had not recovered, so the writes might only be out of reach."
+            )
+        elif audit.missing:
+            self.errors.append(problem)
+        else:
+            self.doubts.append(problem)
 
     async def _sleep_until(self, at_s: float) -> None:
         await asyncio.sleep(self._began_s + at_s - asyncio.get_running_loop().time())

@@ -84,7 +84,19 @@ async def test_an_unhealthy_cluster_gets_no_fault(monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.slow
-async def test_an_unfinished_audit_fails_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_unfinished_audit_leaves_the_run_unverified(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     demo = FakeDemo(monkeypatch)
     demo.check_lost_writes = asyncio.Event().wait
-    assert await demo.run("1 add") == 1
+    assert await demo.run("1 add") == 4
+
+
+@pytest.mark.parametrize(("missing", "status"), [((), 4), (("b",), 1)])
+async def test_only_a_missing_write_fails_the_audit(
+    missing: tuple[str, ...], status: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    demo = FakeDemo(monkeypatch)
+    demo.healthy_at = demo.settled_at = 0
+    demo.check_lost_writes = AsyncMock(return_value=LostWriteReport(5, missing, ("a",)))
+    assert await demo.run(duration_s=0.1) == status
