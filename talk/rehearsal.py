@@ -30,6 +30,7 @@ from cluster.facts.envelope import Fact
 from cluster.observe.recording.writer import Recorder
 from cluster.util.atomic_files import replace_atomically
 from cluster.util.input_limits import read_file
+from cluster.util.output_files import EXPERIMENT_RESULTS
 from cluster.util.undecodable import UNDECODABLE
 from talk.deck.model import Deck
 from talk.stage.backends.rehearsal_format import (
@@ -39,6 +40,7 @@ from talk.stage.backends.rehearsal_format import (
     experiment_results_path,
     slide_names,
 )
+from tui.dashboard.saving import write_output
 
 if TYPE_CHECKING:
     from talk.stage.performance import SlideOutcome
@@ -219,7 +221,8 @@ class RehearsalRecorder:
         self._write_or_stop_recording(self._recorder.finish_file)
         self.timing = RehearsalTiming(self._slides, self._claims)
         if self._pairs and not self.error_message:
-            experiment_results_path(self.path).write_bytes(msgspec.json.encode(self._pairs))
+            results = msgspec.json.encode(self._pairs).decode()
+            write_output(experiment_results_path(self.path), results, EXPERIMENT_RESULTS)
 
     def __enter__(self) -> RehearsalRecorder:
         return self

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 from cluster.observe.view.format import format_stopwatch
 from cluster.observe.view.model import ClusterView
 from cluster.util.atomic_files import replace_atomically
-from cluster.util.output_files import OutputKind, check_replaceable
+from cluster.util.output_files import OutputKind, check_replaceable, with_checksum
 from tui.keymap import PROGRAM
 
 if TYPE_CHECKING:
@@ -103,7 +103,7 @@ def write_output(
 ) -> None:
     """Write a file that the user has named, unless that would destroy another file. Raises OSError."""
     check_replaceable(path, kind)
-    overwrite_text_file(path, text, permissions)
+    overwrite_text_file(path, with_checksum(text, kind), permissions)
 
 
 def export_permissions(recording: Path) -> int:

@@ -1,4 +1,4 @@
-"""An output replaces only an earlier output of its kind, and an export is as private as its source."""
+"""An output replaces only an unchanged output of its kind, and an export is as private as its source."""
 
 from __future__ import annotations
 
@@ -35,11 +35,23 @@ def run(words: str) -> int:
         return error.code
 
 
+def edits_of(file: Path) -> list[bytes]:
+    """Return a file's content with an added line, and with a change in its last third."""
+    content = file.read_bytes()
+    place = len(content) * 2 // 3
+    return [content + b"My notes\n", content[:place] + b"my notes" + content[place:]]
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("name", COMMANDS)
 def test_output_replaces_its_own_kind_and_no_other_file(name, capsys):
     assert run(f"{COMMANDS[name]} {name}") == run(f"{COMMANDS[name]} {name}") == 0
-    for content in (b"<!doctype html>\n<p>mine", b"<svg/>", RECORDING.read_bytes()):
+    for content in (
+        *edits_of(Path(name)),
+        b"<!doctype html>\n<p>mine",
+        b"<svg/>",
+        RECORDING.read_bytes(),
+    ):
         Path(name).write_bytes(content)
         assert run(f"{COMMANDS[name]} {name}") == 2
         assert Path(name).read_bytes() == content
@@ -76,9 +88,10 @@ def test_output_of_a_talk_replaces_only_its_own_kind(command):
     Path("deck.md").write_text("# A slide\n")
     assert run(command) == run(command) == 0
     file = Path(command.split()[-1])
-    file.write_text("# My notes\n")
-    assert run(command) == 2
-    assert file.read_text() == "# My notes\n"
+    for content in (*edits_of(file), b"# My notes\n"):
+        file.write_bytes(content)
+        assert run(command) == 2
+        assert file.read_bytes() == content
 
 
 @pytest.mark.slow
