@@ -119,11 +119,15 @@ def with_failures(result: CheckResult, failures: Sequence[Failure]) -> CheckResu
 
 
 def require_evidence(result: CheckResult, *, strict: bool) -> CheckResult:
-    """Return the final result of a run, which passes only if all its data was checked."""
+    """Return the final result of a run, which passes only if all its data was checked, and no shared
+    file could have served that data.
+    """
     workload = result.workload
     if workload is not None:
         workload = replace(workload, faults=all_faults(result))
     gaps = data_gaps(workload)
+    if result.shared_files is not None:
+        gaps = [*gaps, result.shared_files.describe()]
     result = replace(result, missing_evidence=gaps)
     if result.failures or not gaps:
         return result

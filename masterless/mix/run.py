@@ -136,11 +136,11 @@ async def _run_check(
     directory = WorkingDirectory(session.lab.beam.project, own_paths=[recording, session.lab.root])
     with _record_session(session, recording, announce=args.record is not None):
         result = await _run_series(session, args, test, steps)
-    result = require_evidence(result, strict=args.strict)
-    if files := directory.changed_files(list(session.lab.ports)):
+    if files := directory.changed_files(list(session.lab.ports), _values_of_single_nodes(session)):
         result = replace(
             result, shared_files=files, unverified=[*result.unverified, files.describe()]
         )
+    result = require_evidence(result, strict=args.strict)
     if result.verdict != "failed":
         errors, omitted = collect_exceptions(session.lab, args, test.injected_steps)
         result = replace(result, logged_errors=errors, omitted_errors=omitted)
@@ -149,6 +149,17 @@ async def _run_check(
         evidence = save_report(evidence, report_lines(replace(result, evidence=evidence)))
         result = replace(result, evidence=evidence)
     return print_check_result(result, as_json=args.json)
+
+
+def _values_of_single_nodes(session: MixSession) -> list[str]:
+    """Return the values of `--env` that differ between the nodes, some of which might be paths."""
+    options = session.lab.beam
+    return [
+        value
+        for number, port in enumerate(session.lab.ports.values(), start=1)
+        for name, value in options.environment_for(number, port).items()
+        if value != options.environment[name]
+    ]
 
 
 async def _run_series(

@@ -1,8 +1,13 @@
-"""Finds the files that change in the project's directory, which is every node's working directory."""
+"""Finds the files that change in the project's directory, which is every node's working directory.
+
+Such a file can return a write that no node has replicated. Logs, source code and the files of a single
+node can't. The content identifies a log, because a write-ahead log often has the suffix `.log` too.
+"""
 
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
@@ -17,7 +22,30 @@ from cluster.values.members import NodeId
 FILES_MAX: Final = 200_000
 """The largest number of files that one scan visits."""
 EXAMPLES_MAX: Final = 3
-_TOOL_DIRECTORIES: Final = frozenset({".git", ".elixir_ls", "deps", "node_modules"})
+_TOOL_DIRECTORIES: Final = frozenset(
+    {
+        ".git",
+        ".hg",
+        ".jj",
+        ".elixir_ls",
+        ".expert",
+        ".lexical",
+        ".idea",
+        "_build",
+        "deps",
+        "node_modules",
+    }
+)
+_EDITED_SUFFIXES: Final = (".ex", ".exs", ".eex", ".heex", ".erl", ".hrl", ".swp")
+"""The suffixes of the files that the user's editor can change during a check."""
+_LEVEL: Final = rb"(?:debug|info|notice|warn|warning|error|critical|alert|emergency)"
+_LOG_ENTRY: Final = re.compile(
+    rb'\s*(?:[^\n\0]*\[%b\]|\d[\dT:.+Z-]+ %b:|=[A-Z]+ REPORT=|\{[^\n]*"(?:level|severity)": ?"%b")'
+    % (_LEVEL, _LEVEL, _LEVEL),
+    re.IGNORECASE,
+)
+"""The start of a log in the format of Elixir's Logger, of OTP's logger or of JSON."""
+_LOG_HEAD_BYTES: Final = 4_096
 
 
 class SharedFiles(Struct, frozen=True):
@@ -29,8 +57,18 @@ class SharedFiles(Struct, frozen=True):
         return (
             f"{counted(self.count, 'file')} changed in the nodes' shared working directory, such "
             f"as {self.examples[0]}. Those files only look replicated, because separate machines "
-            "wouldn't share them."
+            "wouldn't share them. Give each node its own path, as with --env 'DATA_DIR=data/{node}'."
         )
+
+
+def _is_log(path: str) -> bool:
+    if not os.path.isfile(path):  # Opening a named pipe would block.
+        return False
+    try:
+        with open(path, "rb") as file:
+            return _LOG_ENTRY.match(file.read(_LOG_HEAD_BYTES)) is not None
+    except OSError:
+        return False
 
 
 class WorkingDirectory:
@@ -45,14 +83,20 @@ class WorkingDirectory:
                 self._output_files.add((status.st_dev, status.st_ino))
         self._before = self._scan()
 
-    def changed_files(self, nodes: Sequence[NodeId]) -> SharedFiles | None:
-        """Return the new and changed files, except those in a directory named after a node."""
+    def changed_files(
+        self, nodes: Sequence[NodeId], node_paths: Sequence[str] = ()
+    ) -> SharedFiles | None:
+        """Return the new and changed files that could hold data for several nodes. A file belongs to
+        one node if its path has that node's name, or starts with one of `node_paths`.
+        """
+        prefixes = tuple(os.path.realpath(self._project / path) for path in node_paths)
         changed: list[str] = []
         for path, version in self._scan().items():
             if self._before.get(path) == version:
                 continue
             relative = os.path.relpath(path, self._project)
-            if not any(node in os.path.dirname(relative) for node in nodes):
+            has_one_owner = path.startswith(prefixes) or any(node in relative for node in nodes)
+            if not (has_one_owner or path.endswith(_EDITED_SUFFIXES) or _is_log(path)):
                 changed.append(relative)
         if not changed:
             return None

@@ -74,8 +74,13 @@ def _verdict_line(result: CheckResult) -> str:
     alarms = "remains" if result.rollback is None else "remained after the upgrade"
     if result.passed:
         return f"Passed: no alarm {alarms}. {_checked_names(result)}"
-    unchecked = "not all writes were" if "read-back" in result.checks else "no data was"
-    return f"Unverified: no alarm {alarms}, but {unchecked} checked. {_checked_names(result)}"
+    if "read-back" not in result.checks:
+        doubt = "no data was checked"
+    elif result.shared_files is not None:
+        doubt = "shared files could explain the result"
+    else:
+        doubt = "not all writes were checked"
+    return f"Unverified: no alarm {alarms}, but {doubt}. {_checked_names(result)}"
 
 
 def _checked_names(result: CheckResult) -> str:

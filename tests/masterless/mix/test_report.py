@@ -32,6 +32,7 @@ from masterless.mix.result import (
 )
 from masterless.mix.rollback import RollbackResult
 from masterless.mix.serving import compare
+from masterless.mix.shared_files import SharedFiles
 from masterless.mix.summary import summary_lines
 from masterless.mix.timeline import MissingProcess
 from tests.masterless.mix.live_view import WORKLOAD
@@ -178,10 +179,14 @@ def test_everything_short_of_a_complete_audit_is_unverified() -> None:
 
 COMPLETE = replace(PASSED, workload=workload_result(AUDIT))
 UNFINISHED = workload_result(replace(AUDIT, unchecked=1))
+SHARED_FILES = SharedFiles(1, ["shop.db"])
 INCOMPLETE = {
     "no workload": PASSED,
     "no read": replace(PASSED, workload=replace(workload_result(AUDIT), reads_back=False)),
     "unfinished audit": replace(PASSED, workload=UNFINISHED, unverified=UNFINISHED.gaps()),
+    "shared files": replace(
+        COMPLETE, shared_files=SHARED_FILES, unverified=[SHARED_FILES.describe()]
+    ),
     "unfinished audit in the rollback": replace(
         COMPLETE,
         rollback=RollbackResult("passed", [], [], [], [], UNFINISHED.faults, [], UNFINISHED.gaps()),

@@ -116,12 +116,11 @@ def test_broken_form_fails_in_one_fault(sample: str, check: Check, short_waits: 
     )
 
 
-def test_sound_form_passes_one_fault_and_its_shared_files_are_reported(
-    check: Check, short_waits: str
-) -> None:
+def test_shared_files_are_the_only_doubt_about_a_sound_form(check: Check, short_waits: str) -> None:
     faults = "--inject 0 kill n2 --inject 0 start n2"
     result = check("Fence", "sound", 1, f"{short_waits} {faults}", database="uploads")
-    assert result["failures"] == []
+    assert [failure["code"] for failure in result["failures"]] == ["data-unverified"]
+    assert len(result["missing_evidence"]) == 1
     assert result["checks"] == ["settling", "serving", "read-back", "invariant"]
     assert result["shared_files"]["count"] >= result["workload"]["acknowledged"]
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from cluster.values.members import NodeId
 from masterless.mix.shared_files import SharedFiles, WorkingDirectory
 
@@ -26,4 +28,21 @@ def test_new_and_changed_files_are_found(tmp_path: Path) -> None:
 def test_files_of_tools_and_of_single_nodes_are_ignored(tmp_path: Path) -> None:
     directory = WorkingDirectory(tmp_path, own_paths=[tmp_path / "run.rec", tmp_path / "lab"])
     write(tmp_path, "run.rec", "lab/log", ".git/index", "data/n1@web/wal")
-    assert directory.changed_files([NodeId("n1@web")]) is None
+    write(tmp_path, "n1@web.dets", "data/2/wal", "shop-2.db-wal", "lib/shop.ex", "_build/shop.beam")
+    assert directory.changed_files([NodeId("n1@web")], ["data/2", f"{tmp_path}/shop-2.db"]) is None
+
+
+@pytest.mark.parametrize(
+    ("content", "is_log"),
+    [
+        ("\n10:04:05.120 request_id=F1 [info] Sent 200\n", True),
+        ("2024-05-06T10:04:05.120+02:00 notice: Started\n", True),
+        ('{"time":"2024-05-06","severity":"INFO","message":"Started"}\n', True),
+        ("put 1000000000000001\n", False),
+        ("", False),
+    ],
+)
+def test_content_distinguishes_a_log_from_data(tmp_path: Path, content: str, is_log: bool) -> None:
+    directory = WorkingDirectory(tmp_path, own_paths=[])
+    (tmp_path / "shop.log").write_text(content)
+    assert (directory.changed_files([]) is None) == is_log
