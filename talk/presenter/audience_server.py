@@ -16,6 +16,7 @@ from typing import Final
 from cluster.util.errors import ExitStatus
 from cluster.util.undecodable import UNDECODABLE
 from talk.pictures.svg import UPDATE_BYTES_MAX, SvgCanvas, update_decoder
+from tui.web.handover import hand_over_connection
 from tui.web.options import PERMISSION_READ, SiteOptions
 from tui.web.site import Site, ViewerConnection, run_site
 
@@ -59,9 +60,7 @@ class AudienceSite(Site):
         """Receive screen updates from the talk's process. Stop when that process disconnects or the
         last viewer leaves.
         """
-        local_end, stage_end = socket.socketpair()
-        with stage_end:
-            socket.send_fds(self._handover, [PERMISSION_READ], [stage_end.fileno()])
+        local_end = await hand_over_connection(self._handover, PERMISSION_READ)
         local_end.setblocking(False)
         reader, writer = await asyncio.open_unix_connection(sock=local_end)
         try:

@@ -36,6 +36,7 @@ from cluster.runtime.child_start import start_child
 from cluster.runtime.process import kill_child
 from cluster.util.input_limits import parse_json
 from tui.keymap import BY_ACTION
+from tui.web.handover import hand_over_connection
 from tui.web.options import (
     PERMISSION_CONTROL,
     PERMISSION_READ,
@@ -207,7 +208,7 @@ class DashboardSite(Site):
         )
         self._viewers.add(viewer)
         try:
-            self._attach_data_source(viewer, can_inject_faults=page.acts)
+            await self._attach_data_source(viewer, can_inject_faults=page.acts)
             await viewer.start(
                 *_parse_terminal_size(request.query.get("width"), request.query.get("height"))
             )
@@ -220,7 +221,7 @@ class DashboardSite(Site):
             await viewer.stop_or_kill()
             self._viewers.discard(viewer)
 
-    def _attach_data_source(self, viewer: ViewerProcess, *, can_inject_faults: bool) -> None:
+    async def _attach_data_source(self, viewer: ViewerProcess, *, can_inject_faults: bool) -> None:
         """Configure a viewer's data source: either the recording's path or a socket to the
         dashboard.
         """
@@ -229,10 +230,8 @@ class DashboardSite(Site):
         if options.recording:
             viewer.watch = replace(watch, recording=options.recording, refusal=RECORDING_NOTICE)
             return
-        dashboard_socket, viewer.feed = socket.socketpair()
         permission = PERMISSION_CONTROL if can_inject_faults else PERMISSION_READ
-        with dashboard_socket:
-            socket.send_fds(self._handover, [permission], [dashboard_socket.fileno()])
+        viewer.feed = await hand_over_connection(self._handover, permission)
         viewer.watch = replace(
             watch,
             feed=viewer.feed.fileno(),
