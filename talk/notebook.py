@@ -163,6 +163,8 @@ def _format_block(block: Block) -> str:
             return f"{FORCE_MARKDOWN}\n\n{fence}{language}\n{text}\n{fence}"
         case "table":
             return _format_table(block.rows)
+        case "rule":
+            return "---"
         case "quote":
             return "\n".join(f"> {line}" for line in lines)
         case "heading":

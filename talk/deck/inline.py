@@ -22,6 +22,15 @@ _STYLES: Final[dict[str, Style]] = {
     "s": "strike",
 }
 _TAG: Final = re.compile(r"</?([A-Za-z][A-Za-z0-9]*)")
+_IMAGE_OPTION: Final = re.compile(
+    r"(?<![^\s,])(?:drop-shadow:\S+|(?:image|w|width|h|height|blur|brightness|contrast|grayscale"
+    r"|hue-rotate|invert|opacity|saturate|sepia):[^\s,]+)"
+)
+_MARP_IMAGE_KEYWORDS: Final = frozenset({
+    "bg", "auto", "fit", "contain", "cover", "left", "right", "vertical", "blur", "brightness",
+    "contrast", "drop-shadow", "grayscale", "hue-rotate", "invert", "opacity", "saturate", "sepia",
+})  # fmt: skip
+"""Options without a value. They are ordinary words in an alt text that has any other word."""
 _ALT: Final = re.compile(r"""\balt=(?:"([^"]*)"|'([^']*)')""")
 _HTML_TAGS: Final = re.compile(
     "a|b|big|center|code|del|details|div|em|figcaption|figure|font|h[1-6]|i|iframe|kbd|li|mark|ol|p"
@@ -32,6 +41,16 @@ _BREAKING_TAGS: Final = re.compile(
     "center|details|div|figcaption|figure|h[1-6]|li|ol|p|pre|section|summary|table|td|th|tr|ul"
 )
 """Names of the tags that separate the text before them from the text after them."""
+
+
+def _without_image_options(alt: str) -> str:
+    """Return the alt text of a Markdown image without the options of presenterm and Marp. A background
+    image keeps only the word `bg`.
+    """
+    words = _IMAGE_OPTION.sub("", alt).strip(", ").split()
+    if set(words) <= _MARP_IMAGE_KEYWORDS:
+        return "bg" if "bg" in words else ""
+    return " ".join(words)
 
 
 class RawHtml(NamedTuple):
@@ -78,7 +97,8 @@ class InlineText:
                 self._add_html(node.content, style, url)
                 self._line += node.content.count("\n")
             case "image":
-                self._add_image(node.content or str(node.attrs["src"]).rpartition("/")[2], url)
+                file_name = str(node.attrs["src"]).rpartition("/")[2]
+                self._add_image(_without_image_options(node.content) or file_name, url)
             case "footnote_ref":
                 self._add_text(footnote_mark(node), "note")
             case _:

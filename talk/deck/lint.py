@@ -433,9 +433,9 @@ CHECKS: Final = (
 SHORTHAND = "end_slide_shorthand"
 
 
-def presenterm_warnings(text: str, path: str) -> list[LintWarning]:
+def presenterm_warnings(text: str, path: str, *, has_rules: bool = False) -> list[LintWarning]:
     """Return warnings about syntax that presenterm rejects or displays differently. The text must
-    be a valid deck.
+    be a valid deck. `has_rules` is whether masterless draws the deck's `---` as a horizontal line.
     """
     source, nodes = DeckSource(path), parse_markdown(text).children
     shorthand = any(
@@ -447,12 +447,12 @@ def presenterm_warnings(text: str, path: str) -> list[LintWarning]:
     return [
         warning
         for node in nodes
-        for warning in _check_presenterm_syntax(source, node, dashes_end_slide=shorthand)
+        for warning in _check_presenterm_syntax(source, node, dashes_agree=shorthand or has_rules)
     ]
 
 
 def _check_presenterm_syntax(
-    source: DeckSource, node: SyntaxTreeNode, *, dashes_end_slide: bool
+    source: DeckSource, node: SyntaxTreeNode, *, dashes_agree: bool
 ) -> Iterator[LintWarning]:
     line = first_line_number(node)
     match node.type:
@@ -464,8 +464,8 @@ def _check_presenterm_syntax(
                         "presenterm treats this comment as a command; put each key on its own line"
                     )
                     yield LintWarning(item.line, message, "presenterm", source.path)
-        case "hr" if not dashes_end_slide:
-            message = f"presenterm draws a horizontal line here; write <!-- end_slide -->, or set `options: {{{SHORTHAND}: true}}` in the front matter"
+        case "hr" if not dashes_agree:
+            message = f"this ends the slide, but presenterm draws a horizontal line here; write <!-- end_slide -->, or set `options: {{{SHORTHAND}: true}}` in the front matter"
             yield LintWarning(line, message, "presenterm", source.path)
         case "fence" if any(
             word[0] not in "+{" for word in split_language_and_attributes(node.info)[1]

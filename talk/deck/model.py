@@ -26,7 +26,7 @@ Style = Literal["", "strong", "em", "code", "link", "strike", "image", "note"]
 """The style of a span of text. `image` is an image's alt text, and `note` is a footnote mark."""
 StyledRun = tuple[str, Style]
 """A span of text within a line, and its style."""
-BlockKind = Literal["text", "item", "number", "quote", "code", "table", "heading"]
+BlockKind = Literal["text", "item", "number", "quote", "code", "table", "heading", "rule"]
 Alignment = Literal["", "left", "center", "right"]
 
 
@@ -35,7 +35,7 @@ class Block(Struct, frozen=True):
 
     kind: BlockKind
     lines: tuple[tuple[StyledRun, ...], ...]
-    """The source lines. Paragraphs are wrapped when they are drawn. Tables don't use this field."""
+    """The source lines. Paragraphs are wrapped when they are drawn. Tables and rules have none."""
     step: int = 0
     """Number of pauses before the block is revealed."""
     column: int = 0

@@ -12,6 +12,7 @@ import os
 import re
 from collections.abc import Callable, Mapping
 from contextlib import nullcontext
+from functools import cached_property
 from itertools import groupby
 from pathlib import Path
 from typing import Final
@@ -34,6 +35,7 @@ from talk.deck.excerpts import ExcerptError, extract_block, extract_lines, join_
 from talk.deck.grammar.conditions import Measures
 from talk.deck.grammar.cue_block import BlockContext
 from talk.deck.grammar.tokens import US, DeckSource, quote_for_error
+from talk.deck.horizontal_lines import is_plain_presenterm
 from talk.deck.inline import RawHtml
 from talk.deck.limits import DeckLimitError, DeckSizeLimits, replace_control_chars
 from talk.deck.markdown import (
@@ -195,6 +197,7 @@ class _DeckParser:
         self._deck_state = DeckParseState()
         self._include_stack: list[str] = []
         self._included = 0
+        self._main_text = ""
         self._files: list[str] = []
         self._budget = DeckSizeLimits()
         self._slide_limit_reported = False
@@ -204,6 +207,7 @@ class _DeckParser:
 
     def read(self, text: str, path: str) -> None:
         """Read the main file. Raises `DeckError`."""
+        self._main_text = text
         try:
             self._read_file(text, path)
         except DeckLimitError as error:
@@ -269,7 +273,11 @@ class _DeckParser:
                     raise source.error(
                         1, "the front matter that begins here is not closed; close it with ---"
                     )
-                self._end_slide(line)
+                if self._dashes_draw_line:
+                    self._draft.mark_started(line)
+                    self._draft.add_blocks([Block("rule", (), line=line)], line)
+                else:
+                    self._end_slide(line)
             case "heading" if node.markup in ("=", "-"):
                 self._add_title(join_lines(styled_lines(source, node)), line, node.markup)
             case "fence" if code_block_language(node) in CONTROL_LANGUAGES:
@@ -338,8 +346,7 @@ class _DeckParser:
         )
 
     def _add_title(self, text: tuple[StyledRun, ...], line: int, underline: str) -> None:
-        options = self._front["options"].value if "options" in self._front else ()
-        if "implicit_slide_ends=true" in options and not self._draft.accepts_title:
+        if self._has_option("implicit_slide_ends") and not self._draft.accepts_title:
             self._end_slide(line)
             self._draft.mark_started(line)
         try:
@@ -418,6 +425,17 @@ class _DeckParser:
                 self._budget.count_usage("layout", _estimate_layout_cost(slide))
             except DeckLimitError as error:
                 raise self._context.source.error(slide.line, str(error)) from None
+
+    def _has_option(self, name: str) -> bool:
+        return "options" in self._front and f"{name}=true" in self._front["options"].value
+
+    @cached_property
+    def _dashes_draw_line(self) -> bool:
+        """Whether `---` is a horizontal line. The front matter must have been read."""
+        if self._is_marp or self._has_option("end_slide_shorthand"):
+            return False
+        text = _normalize_spaces(self._main_text)
+        return is_plain_presenterm(text, self._include_stack[0], self._load)
 
     @property
     def _is_marp(self) -> bool:

@@ -147,6 +147,8 @@ def _blocks_html(blocks: Sequence[Block], slide_number: int) -> str:
 def _block_html(block: Block, slide_number: int) -> str:
     if block.kind == "code":
         return _code_html(block)
+    if block.kind == "rule":
+        return "<hr>\n"
     if block.rows:
         return _table_html(block, slide_number)
     tag = {"heading": "h3", "quote": "blockquote"}.get(block.kind, "p")

@@ -190,7 +190,7 @@ def slide_text_lines(
     """
     result: list[str] = []
     for block in slide.blocks:
-        if reveal_step is not None and block.step != reveal_step:
+        if block.kind == "rule" or (reveal_step is not None and block.step != reveal_step):
             continue
         if block.kind == "table":
             result += ["  ".join(row) for row in block.rows]

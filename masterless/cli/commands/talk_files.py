@@ -181,9 +181,9 @@ def lint_warnings(deck: Deck) -> list[LintWarning]:
             f"{deck.fallback}"
         )
         warnings.append(LintWarning(1, missing, "fallback", deck.path))
-    warnings += [
-        warning for path in files for warning in presenterm_warnings(read_deck_text(path), path)
-    ]
+    has_rules = any(block.kind == "rule" for slide in deck.slides for block in slide.blocks)
+    for path in files:
+        warnings += presenterm_warnings(read_deck_text(path), path, has_rules=has_rules)
     order = [*files, *deck.files]
     return sorted(warnings, key=lambda warning: (order.index(warning.path), warning.line))
 

@@ -32,7 +32,7 @@ CENTRED_LINES_MAX: Final = 3
 """Maximum number of lines in a paragraph that is centred line by line."""
 COLUMN_GAP: Final = 4
 _LIST_KINDS: Final = ("item", "number")
-_BOX_KINDS: Final = ("code", "table")
+_BOX_KINDS: Final = ("code", "table", "rule")
 
 
 def lay_out_blocks(
@@ -135,6 +135,8 @@ def _lay_out_block(block: Block, reveal_step: int, width: int, spacing: int) -> 
         case "quote":
             lines = wrap(block.lines, prose_width - 3, CellStyle("muted"))
             return [[Span("│  ", CellStyle("accent")), *line] for line in lines]
+        case "rule":
+            return [[Span("─" * prose_width, CellStyle("faint"))]]
         case "heading" | "text":
             return wrap(block.lines, prose_width, _paragraph_style(block))
 

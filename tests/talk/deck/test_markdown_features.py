@@ -67,6 +67,10 @@ def test_table_keeps_styles_links_and_alignment() -> None:
     [
         ("a\n![our cluster](c.png)", 2, ["a", "[image: our cluster]"]),
         ("![](img/c.png)", 1, ["[image: c.png]"]),
+        ("![image:width:50%](c.png)", 1, ["[image: c.png]"]),
+        ("![our cluster,image:w:50%](c.png)", 1, ["[image: our cluster]"]),
+        ("![w:32 h:32 sepia](c.png)", 1, ["[image: c.png]"]),
+        ("![width:9em high contrast](c.png)", 1, ["[image: high contrast]"]),
         ('<img src="c.png" alt="ring">', 1, ["[image: ring]"]),
         ("a\n<!-- ask Bo: why? -->", 2, ["a"]),
         ("a <!-- ask Bo -->", 1, ["a"]),
