@@ -5,6 +5,7 @@ from __future__ import annotations
 import select
 import sys
 from contextlib import suppress
+from typing import TextIO
 
 from cluster.observe.polling.registry import EngineError
 from cluster.runtime.exhaustion import ADVICE, find_exhaustion
@@ -29,9 +30,9 @@ def report_failure(
         # A credential file can become invalid after the command's first poll has read it.
         warn(f"{prog}: {error}")
         return EXIT_USAGE
-    if isinstance(error, BrokenPipeError) and _has_reader_left():
+    if isinstance(error, BrokenPipeError) and has_reader_left(sys.stdout, sys.stderr):
         # The reader closed the pipe, as `| head` does. Commands whose exit status is a result
-        # handle this case themselves, with `ignore_broken_pipe`.
+        # handle this case themselves, with `ignore_broken_pipe`. Any other broken pipe is a crash.
         redirect_to_devnull(sys.stdout)
         return EXIT_OK
     if shortage is not None:
@@ -50,10 +51,12 @@ def report_failure(
     return error_status
 
 
-def _has_reader_left() -> bool:
-    """Return whether standard output or error is a broken pipe. Any other broken pipe is a crash."""
+def has_reader_left(*streams: TextIO) -> bool:
+    """Return whether one of the streams is a broken pipe, without writing to it. Linux reports that as
+    POLLERR. macOS reports POLLHUP, and only if the poll asks for POLLOUT.
+    """
     poll = select.poll()
-    for stream in (sys.stdout, sys.stderr):
+    for stream in streams:
         with suppress(OSError, ValueError):  # The stream has no file descriptor.
             poll.register(stream, select.POLLOUT)
     return any(events & (select.POLLERR | select.POLLHUP) for _, events in poll.poll(0))

@@ -7,7 +7,6 @@ from __future__ import annotations
 import asyncio
 import math
 import os
-import select
 import sys
 from collections.abc import Callable, Coroutine
 from contextlib import closing, suppress
@@ -17,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 from cluster.facts.envelope import Fact
 from cluster.lab.cluster import ONE_COPY, replication_factor_for
 from cluster.lab.demo import Demo, DemoOptions, listen_for_stop_signals
+from cluster.lab.ledger import LostWriteReport
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import cluster_state
 from cluster.observe.sources.demo import DemoSource
@@ -34,7 +34,8 @@ from cluster.util.errors import ExitStatus
 from cluster.values.fault_actions import FaultRequest, resolve_toggle
 from cluster.values.members import Address
 from masterless.cli.change_log import ChangeLog
-from masterless.cli.errors import EXIT_FAILURE, EXIT_UNVERIFIED
+from masterless.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNVERIFIED
+from masterless.cli.failures import has_reader_left
 from masterless.cli.plain_log import PERIOD_S, LogFile, PlainLog, PlainStream, note_line
 from masterless.cli.text.present import earlier_incident_lines, opening_lines
 from tui.dashboard.demo.fault_script import TIMEOUT_S, DemoScript, ScriptTarget
@@ -81,7 +82,7 @@ class _ViewFeed:
         """Update the view four times per second, and once more when cancelled. If `stop_on_epipe` is
         true, a closed output pipe raises `BrokenPipeError`.
         """
-        while not (stop_on_epipe and stdout_is_closed()):
+        while not (stop_on_epipe and has_reader_left(sys.stdout)):
             try:
                 await asyncio.sleep(PERIOD_S)
             finally:
@@ -279,14 +280,18 @@ async def run_text_demo(
             audit = await demo.check_lost_writes()
             await cancel_and_wait(printing)  # It prints the remaining events before the result.
             print_note(f"audit: {audit}")
-            if audit.missing:
-                return EXIT_FAILURE
-            return EXIT_UNVERIFIED if audit.unanswered else 0
+            return _audit_exit_status(audit)
         finally:
             await cancel_and_wait(printing, stopped)
             await demo.stop()
             await source.close()
             await asyncio.gather(starting, return_exceptions=True)
+
+
+def _audit_exit_status(audit: LostWriteReport) -> ExitStatus:
+    if audit.missing:
+        return EXIT_FAILURE
+    return EXIT_UNVERIFIED if audit.unanswered else EXIT_OK
 
 
 async def _apply_user_fault(demo: Demo, request: FaultRequest) -> str:
@@ -373,15 +378,3 @@ def _how_to_stop_text(duration_s: float | None, *, is_scripted: bool) -> str:
     if duration_s is None:
         return f"The demo runs until you {interruption}. Add --for SECONDS to set a time limit."
     return f"The demo runs for {duration_s:g} s. To stop it earlier, {interruption}."
-
-
-def stdout_is_closed() -> bool:
-    """Return whether the reader of standard output has closed the pipe, without writing to it."""
-    if not hasattr(select, "poll"):
-        return False
-    try:
-        poll = select.poll()
-        poll.register(sys.stdout.fileno(), select.POLLERR)
-        return any(event & select.POLLERR for _, event in poll.poll(0))
-    except (OSError, ValueError):  # Standard output has no file descriptor.
-        return False
