@@ -134,7 +134,7 @@ note_cause() {
         *"different "[Pp]ython*)
             cause="A pinned package does not support $("$python" --version). Use a Python from 3.11.2 to 3.15." ;;
         *subprocess-exited-with-error*)
-            cause=${cause:-"A package has no wheel for this system and $("$python" --version), and could not be built. Install C and C++ compilers, the Python headers and the patch program, and try again."} ;;
+            cause=${cause:-"A package has no wheel for this system and $("$python" --version), and could not be built. Install C and C++ compilers and the Python headers, and try again."} ;;
         *"No matching distribution found for "*)
             cause=${cause:-"The package index does not offer ${1##* for } for this system and $("$python" --version)."} ;;
     esac

@@ -351,7 +351,6 @@ def test_failed_installation_is_reported_and_retried_on_the_next_run(checkout: C
         ("OSError: [Errno 28] No space left on device", "disk is full"),
         ("OSError: [Errno 13] Permission denied", "not writable"),
         ("error: subprocess-exited-with-error", "could not be built"),
-        ("error: subprocess-exited-with-error", "patch"),
     ],
 )
 def test_failed_installation_states_its_cause(tmp_path: Path, pip_output: str, cause: str) -> None:
