@@ -134,7 +134,6 @@ def add_inspection_commands(commands: Commands) -> None:
         help="Show what would fail if these nodes, hosts or pods stopped, and exit with 1 if something would fail or data could be lost, or with 4 if that is unknown",
     )
     command.add_flag("--strict", "Exit with 1 instead of 4 if anything is unverified")
-    command.limit_options(["--strict"], "if --without is absent", lambda args: not args.without)
     command.epilog = STATUS_ENDS
     command.reserve_failure_status()
 
@@ -269,9 +268,10 @@ def _report_status(args: argparse.Namespace) -> ExitStatus:
 def _exit_status(report: Status, *, is_strict: bool = False) -> ExitStatus:
     """Return the exit status that belongs to a report, for every form of `status`."""
     if report.without is not None:
-        if report.without.outcome == "fails" or report.without.data_risks:
-            return EXIT_FAILURE
-        return EXIT_OK if report.without.outcome == "safe" else EXIT_UNVERIFIED
+        if report.without.outcome == "safe":
+            return EXIT_OK
+        is_unknown = report.without.outcome == "unknown" and not report.without.data_risks
+        return EXIT_UNVERIFIED if is_unknown and not is_strict else EXIT_FAILURE
     if report.fine:
         return EXIT_OK
     if not report.nodes:

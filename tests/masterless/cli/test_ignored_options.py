@@ -52,7 +52,6 @@ def test_a_list_that_takes_the_action_is_rejected(
         ("flow --watch --json", ""),
         ("inspect --plain --allow-faults --theme dark --glyphs ascii", "--allow-faults --theme"),
         ("inspect --allow-faults --theme dark", ""),
-        (f"status {AT} --strict --without n1", "--strict"),
         (f"status {AT} --strict --wait 5", ""),
         (f"kv update a --at {AT} --type map --field f --field-type set --remove", "--field-type"),
         ("record --repair a.rec --for 5", "--for"),

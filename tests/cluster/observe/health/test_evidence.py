@@ -106,7 +106,8 @@ def test_a_gap_in_the_evidence_is_unverified(run, changes: dict[str, Any]) -> No
     assert report["notices"][0]["word"] == "check-skipped"
     assert run(poll(**changes), "--strict")[0] == 1
     code, report = run(poll(**changes), "--without", A)
-    assert (code, report["without"]["outcome"]) == (1, "unknown")
+    assert (code, report["without"]["outcome"]) == (4, "unknown")
+    assert run(poll(**changes), "--without", A, "--strict")[0] == 1
 
 
 @pytest.mark.parametrize(
@@ -374,4 +375,4 @@ def test_two_risks_that_break_a_quorum_are_not_called_serving(state, merges_read
 
 def test_stopping_the_node_that_its_peers_cannot_reach_is_safe(run) -> None:
     result = poll(findings=(Finding("links-missing", "c1 cannot connect to c3", nodes=(C,)),))
-    assert [run(result, "--without", name)[0] for name in (B, C)] == [1, 0]
+    assert [run(result, "--without", name)[0] for name in (B, C)] == [4, 0]

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 import masterless
 from masterless import Simulation
+from masterless.cli.text.flow import merge_pipeline_reports
+from tests.masterless.cli.scenarios import quiz, stage_reply
 
 pytestmark = pytest.mark.slow
 
@@ -62,3 +65,24 @@ def test_error_of_get_is_not_a_missing_key(
     monkeypatch.setattr("masterless.cli.commands.kv.connect", fail)
     assert kv("get", "cart") == 3
     assert capsys.readouterr().err
+
+
+def test_rooms_are_unverified_while_a_node_is_dead(cluster: Simulation) -> None:
+    assert masterless.main(["rooms", "127.0.0.1:1"]) == 0
+    cluster.kill("n5")
+    cluster.run(3)
+    assert masterless.main(["rooms", "127.0.0.1:1"]) == 4
+
+
+@pytest.mark.parametrize(("unread", "status"), [({}, 1), ({"n3": "a firewall"}, 4)])
+def test_pipeline_on_a_node_that_might_be_running_is_unverified(
+    monkeypatch: pytest.MonkeyPatch, unread: dict[str, str], status: int
+) -> None:
+    responses = {"n1": stage_reply(quiz(), "n1", 0), "n2": stage_reply(quiz(), "n2", 1), "n3": None}
+    report = merge_pipeline_reports(responses) | {"unread": unread}
+    monkeypatch.setattr("masterless.cli.commands.flow._fetch_pipelines", lambda _: report)
+    assert masterless.main(["flow", "127.0.0.1:1", "--json"]) == status
+
+
+def test_unreadable_recording_is_not_an_open_incident(tmp_path: Path) -> None:
+    assert masterless.main(["incidents", str(tmp_path / "missing.rec")]) == 3

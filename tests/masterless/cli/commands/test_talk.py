@@ -89,9 +89,9 @@ def test_deck_is_checked_recorded_exported_and_replayed(
     assert all(path.stat().st_size > 200 for path in files.values())
     assert masterless.main(["talk", str(deck), "--check", "--from", str(rec)]) == 0
     assert re.search(ALL_HELD, capsys.readouterr().out)
-    assert masterless.main(["talk", str(deck), "--check", "--rehearse", str(rec)]) == 1
+    assert masterless.main(["talk", str(deck), "--check", "--rehearse", str(rec)]) == 4
     assert str(rec) in capsys.readouterr().err
-    assert masterless.main(["talk", str(deck), "--check", "--from", str(deck)]) == 1
+    assert masterless.main(["talk", str(deck), "--check", "--from", str(deck)]) == 4
     assert str(deck) in capsys.readouterr().err
     whole = rec.read_bytes()
     rec.write_bytes(whole[:-100])
@@ -106,7 +106,7 @@ def test_deck_is_checked_recorded_exported_and_replayed(
     deck.write_text(TALK.replace("A death", "Another talk"))
     assert masterless.main(["talk", str(deck), "--check", "--recorded"]) == 2
     assert "--recorded: " in capsys.readouterr().err
-    assert masterless.main(["talk", str(deck), "--check", "--from", str(rec)]) == 1
+    assert masterless.main(["talk", str(deck), "--check", "--from", str(rec)]) == 4
     assert str(rec) in capsys.readouterr().err
 
 
@@ -143,7 +143,7 @@ def test_incomplete_recording_fails_the_check(
     monkeypatch.setattr(Recorder, "add_mark", refuse)
     deck, rec = tmp_path / "deck.md", tmp_path / "x.rec"
     deck.write_text(TALK)
-    assert masterless.main(["talk", str(deck), "--check", "--rehearse", str(rec)]) == 1
+    assert masterless.main(["talk", str(deck), "--check", "--rehearse", str(rec)]) == 4
     output = capsys.readouterr()
     assert re.search(ALL_HELD, output.out)
     assert "No space left on device" in output.err
@@ -189,7 +189,7 @@ def test_unwritable_output_files_are_rejected_at_startup(
     deck = tmp_path / "deck.md"
     for words, _ in unwritable_outputs(tmp_path):
         code, output = refused(capsys, str(deck), "--check", *words)
-        assert code in (1, 2)
+        assert code in (2, 4)
         assert "\n" not in output
     assert (tmp_path / "there.rec").read_bytes() == b"kept"
     assert deck.read_text() == TALK
