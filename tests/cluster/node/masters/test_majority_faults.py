@@ -96,7 +96,7 @@ def test_checker_detects_a_master_that_commits_alone(monkeypatch: pytest.MonkeyP
 
     stored = MasterWrites.on_persisted
     monkeypatch.setattr(MasterWrites, "on_persisted", alone)
-    assert seen_within(5, first=14)
+    assert seen_within(5)
 
 
 @pytest.mark.slow
