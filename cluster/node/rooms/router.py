@@ -216,6 +216,22 @@ class RoomRouter:
         detail = f"the outcome is unknown: {call.sent_to} became unreachable during the call"
         self._reply(call.request_id, call.request, Refusal(504, "unknown", detail))
 
+    def _may_get_response(self, call: OpenCall) -> bool:
+        """Return whether a call should keep waiting for the node to which it was sent.
+
+        A stopping node counts as dead, but responds to its calls before it exits. A call that may be
+        resent doesn't depend on that.
+        """
+        if call.sent_to == self._out.name or self._homes.is_reachable(call.sent_to):
+            return True
+        claim = self._members.claims.get(call.sent_to)
+        is_running = claim is not None and self._members.may_still_run(claim)
+        return is_running and not _may_resend(call.request)
+
+    @property
+    def has_open_call(self) -> bool:
+        return bool(self._calls)
+
     def tick(self) -> HasPendingWork:
         """Retry and expire pending calls and queries. Return whether any are still pending."""
         now = self._out.now
@@ -226,7 +242,7 @@ class RoomRouter:
             elif call.retry_at:
                 if call.retry_at <= now:
                     self._route_call(number, call)
-            elif call.sent_to != self._out.name and not self._homes.is_reachable(call.sent_to):
+            elif not self._may_get_response(call):
                 self._on_target_node_lost(number, call)
         for query in list(self._queries.values()):
             # A member that has left runs no rooms. The query doesn't wait for a dead member but

@@ -728,6 +728,14 @@ class RoomService:
         restarting = (claim.predecessor for claim in self.claims.open.values())
         return [*self.running_processes.values(), *filter(None, restarting)]
 
+    def has_open_call(self) -> bool:
+        """Return whether a client of this node or a caller of one of its rooms awaits a response."""
+        return (
+            self.router.has_open_call
+            or any(claim.queue for claim in self.claims.open.values())
+            or any(each.queue or each.waiting or each.in_flight for each in self.hosted_rooms())
+        )
+
     def count_rooms_to_hand_off(self) -> int:
         """Return the number of hosted rooms that have a home on another node."""
         homes = (self.homes.assigned_node_of_partition(p.partition) for p in self.hosted_rooms())
