@@ -15,6 +15,7 @@ from cluster.protocol.messages import (
     DeleteRequest,
     GetRequest,
     PutRequest,
+    ReadResponse,
     Refusal,
     UpdateRequest,
     WriteResponse,
@@ -23,8 +24,10 @@ from cluster.protocol.records.crdt import CounterAdd, LwwSet, MapUpdate, Registe
 from cluster.protocol.records.receipts import derive_write_id
 from cluster.protocol.records.typed_records import type_and_value
 from cluster.protocol.records.versions import Versions
+from cluster.protocol.store.conditions import require_current_context
 from cluster.protocol.store.operations import WriteRequest
 from cluster.sim.clients.keys import CLIENT_TIMEOUT_US, KeyClients
+from cluster.values.replicas import Context
 from tests.system.search.world import SearchWorld
 
 KINDS: Final = ("plain", "counter", "set", "map", "register", "lww")
@@ -69,7 +72,7 @@ class NumberedClients(KeyClients):
     """Clients that write a few keys at a time, and replace each key with a new one after some writes.
 
     Depending on the seed, they use one kind of key or several, delete keys, change the type of a
-    key, and repeat a write after an unknown outcome.
+    key, repeat a write after an unknown outcome, and require that their context is current.
     """
 
     def __init__(self, world: SearchWorld, names: list[str], unit_us: int) -> None:
@@ -82,6 +85,10 @@ class NumberedClients(KeyClients):
         self._other_kind_share = rng.choice((0, 0, 0.2))
         self._writes_per_key = rng.choice((2, 8, WRITES_PER_KEY_MAX, WRITES_PER_KEY_MAX))
         self._uses_write_ids = rng.random() < 0.5
+        self._context_rng = world.random.stream("contexts")
+        self._context_share = self._context_rng.choice((0, 0, 0.7))
+        self._contexts: dict[bytes, Context] = {}
+        """The context that any client has most recently received for each key."""
         self.writes: dict[bytes, list[ClientWrite]] = {}
         self._kind_of: dict[bytes, str] = {}
         self._busy_keys = [self._create_key(rng) for _ in range(rng.randint(1, 4))]
@@ -98,7 +105,8 @@ class NumberedClients(KeyClients):
             return
         if rng.random() < 0.3:
             keys = rng.choice((self._busy_keys, list(self.writes)))
-            self._world.ask(node, GetRequest(rng.choice(keys)), lambda _response: None)
+            key = rng.choice(keys)
+            self._world.ask(node, GetRequest(key), partial(self._on_read_response, key))
             return
         slot = rng.randrange(len(self._busy_keys))
         if len(self.writes[self._busy_keys[slot]]) >= self._writes_per_key:
@@ -106,6 +114,9 @@ class NumberedClients(KeyClients):
         key = self._busy_keys[slot]
         number = len(self.writes[key])
         request = self._make_request(key, number, rng)
+        if type(request) is not UpdateRequest and self._context_rng.random() < self._context_share:
+            context = self._contexts.get(key, {})
+            request = replace(request, context=context, condition=require_current_context(context))
         if self._uses_write_ids:
             request = replace(request, write_id=derive_write_id(key, number))
         write = ClientWrite(request, number, self.now)
@@ -143,11 +154,16 @@ class NumberedClients(KeyClients):
             timeout_us = rng.randint(self._unit_us // 4, 3 * self._unit_us)
             self.nodes.after(timeout_us, partial(self._repeat, write, rng))
 
+    def _on_read_response(self, key: bytes, response: Response | None) -> None:
+        if isinstance(response, ReadResponse):
+            self._contexts[key] = response.versions.context
+
     def _on_write_response(self, write: ClientWrite, response: Response | None) -> None:
         if isinstance(response, Refusal):
             write.rejections += 1
         elif isinstance(response, WriteResponse) and response.outcome == "ok":
             write.is_acknowledged = True
+            self._contexts[write.request.key] = response.context
 
     def _repeat(self, write: ClientWrite, rng: Random) -> None:
         if not write.is_acknowledged and not self.stopped:

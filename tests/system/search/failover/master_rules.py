@@ -10,9 +10,10 @@ from cluster.node.masters.failover_terms import _TERM_KEY
 from cluster.node.masters.replication import WriteStamp, write_stamp_of
 from cluster.protocol.effects import DiskWrite, PutRecord
 from cluster.protocol.inputs import Booted
-from cluster.protocol.messages import Accept, Heartbeat, ReadResponse, WriteResponse
+from cluster.protocol.messages import Accept, Heartbeat, PutRequest, ReadResponse, WriteResponse
 from cluster.protocol.records.typed_records import type_and_value
-from cluster.protocol.records.versions import Sibling, Versions
+from cluster.protocol.records.versions import Sibling, Versions, has_value
+from cluster.protocol.store.conditions import CHANGED, EXISTS
 from cluster.protocol.store.operations import ClientResponse, Operation
 from cluster.sim.disk import Disk
 from cluster.sim.hosts import Host
@@ -69,6 +70,8 @@ class MasterRules:
         def check_and_finish(op: Operation, response: ClientResponse, *details: object) -> None:
             if not op.relayed_to and not op.answered:
                 self._check_response(host, op.request.key, response)
+                if response in (CHANGED, EXISTS):
+                    self._check_declined(host, op)
             finish(op, response, *details)
 
         operations.finish = check_and_finish
@@ -126,6 +129,7 @@ class MasterRules:
     def _check_new_record(self, record: NewRecord) -> None:
         if record.merged is not None:
             return
+        self._check_context(record)
         name, key = record.step.name, record.key
         before, after = writes_in(record.own), writes_in(record.versions)
         repeated = self._lineage.ancestry(key, record.own).numbers.intersection(after - before)
@@ -146,6 +150,19 @@ class MasterRules:
                 f"{name} updates {key.decode()} as if its corrupt record were absent",
             )
 
+    def _check_context(self, record: NewRecord) -> None:
+        """Check that a write with a condition directly follows the version in its context."""
+        for op in record.step.host.node.coordinator.operations.open.values():
+            if op.versions != record.versions or getattr(op.request, "condition", None) is None:
+                continue
+            context = op.request.context
+            self._require(
+                record.own.context == context if context else not has_value(record.own),
+                "outdated-context-accepted",
+                f"{record.step.name} replaces {record.own.context} of {record.key.decode()} "
+                f"for a client that has read {context}",
+            )
+
     # --- responses -----------------------------------------------------------------------------
 
     def _check_response(self, host: Host, key: bytes, response: ClientResponse) -> None:
@@ -155,6 +172,18 @@ class MasterRules:
             ((actor, seq),) = response.context.items()
             master, term, _ = actor.split(".")
             self._on_acknowledged(host, key, WriteStamp(int(term, 16), seq, NodeId(master)))
+
+    def _check_declined(self, host: Host, op: Operation) -> None:
+        """Check that the master's record doesn't descend from a put that fails its condition."""
+        if type(op.request) is not PutRequest:
+            return
+        key, number = op.request.key, int(op.request.value)
+        ancestry = self._lineage.ancestry(key, host.disk.committed(op.partition, key))
+        self._require(
+            number not in ancestry.numbers,
+            "applied-write-declined",
+            f"{host.name} returns 412 for write {number} of {key.decode()}, which it has applied",
+        )
 
     def _on_acknowledged(self, host: Host, key: bytes, stamp: WriteStamp) -> None:
         write = self._lineage.find_write(host, key, stamp)

@@ -17,7 +17,8 @@ KEYS_MAX = 40
 
 class FewKeyClients(KeyClients):
     """Clients that read, write and delete one to four keys at a time. Depending on the seed, they use
-    conditions, repeat their writes as the public client does, or keep creating keys.
+    conditions, repeat their writes as the public client does, or keep creating keys. The public
+    client sends a condition as the context of its write.
     """
 
     def __init__(self, world: SearchWorld, names: list[str], unit_us: int) -> None:
@@ -32,7 +33,6 @@ class FewKeyClients(KeyClients):
         self._condition_share = rng.choice((0, 0, 0.5))
         if rng.random() < 0.2:
             self.public_client = PublicClient(self, world.config).run
-            self._condition_share = 0
         self._new_key_share = rng.choice((0, 0.2, 0.7))
         self._last_read: dict[str, Versions] = {}
 
@@ -76,6 +76,8 @@ class FewKeyClients(KeyClients):
             request = DeleteRequest(key, read.context or {"outdated": 1})
         if rng.random() >= self._condition_share:
             return request
+        if self.public_client is not None and op.kind == "delete" and not live_values(read):
+            return request  # The HTTP API answers a delete with an empty context by a read.
         op.expected_values = live_values(read)
         if not op.expected_values:
             return replace(request, context={}, condition=Precondition(absent=True))

@@ -86,6 +86,8 @@ class MasterRules:
         self._terms: dict[int, _Term] = {}
         self._latest: dict[str, _Term] = {}
         """The latest term that each running process has won."""
+        self._acknowledged: set[bytes] = set()
+        """The identity of each write that a master has acknowledged."""
         self._requests: dict[tuple[str, str, int], tuple[Any, int]] = {}
         """Each request with its time of arrival, by recipient, relaying node and number."""
         self._corrupt_keys: dict[int, tuple[CopyPage, set[bytes]]] = {}
@@ -366,6 +368,8 @@ class MasterRules:
             "blocked-key-served",
             f"{step.name} serves {key.decode()}, which was readable in too few copies",
         )
+        if type(response) is not ReadResponse and request.write_id is not None:
+            self._check_repeat(step, request.write_id.write, key, is_written=is_written)
         if is_written:
             self._check_committed(term, key, arrived_at)
             ((actor, counter),) = response.context.items()
@@ -379,6 +383,16 @@ class MasterRules:
             )
             revealed = EMPTY if is_declined else response.versions
         self._history.disks.reveal(key, write_stamp_of(revealed))
+
+    def _check_repeat(self, step: Step, write: bytes, key: bytes, *, is_written: bool) -> None:
+        if is_written:
+            self._acknowledged.add(write)
+            return
+        self._require(
+            write not in self._acknowledged,
+            "applied-write-declined",
+            f"{step.name} returns 412 for a write of {key.decode()} that has been acknowledged",
+        )
 
     def _check_committed(self, term: _Term, key: bytes, arrived_at: int) -> None:
         holders = 0
