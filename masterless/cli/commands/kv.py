@@ -71,8 +71,8 @@ _REPEATED_VALUE_CHARACTERS_MAX: Final = 200
 _LIST_HELP: Final = "List the stored keys, by reading every record on every node"
 _VERB_FOR_WORD: Final = {"set": "put", "keys": "list", "ls": "list", "scan": "list"}
 _CONTEXT_HELP: Final = {
-    "put": "Causal context printed by an earlier get. The write replaces only the versions that this get returned (default: read the key first)",
-    "delete": "Causal context printed by an earlier get, whose versions are deleted (default: read the key first)",
+    "put": "Causal context printed by an earlier get. The write replaces only the versions that this get returned. Under failover and majority, it fails if the key has changed since then (default: read the key first)",
+    "delete": "Causal context printed by an earlier get, whose versions are deleted. Under failover and majority, the delete fails if the key has changed since then (default: read the key first)",
 }
 
 
@@ -127,11 +127,13 @@ def add_kv_command(commands: Commands) -> None:
 def _add_context_options(parser: argparse.ArgumentParser, verb: str) -> None:
     versions = parser.add_mutually_exclusive_group()
     if verb == "put":
-        help_text = "Read the key first, and replace the values that it has (default)"
+        help_text = (
+            "Also replace a typed value, such as a counter or a set, which a put otherwise keeps"
+        )
         versions.add_argument("--replace", action="store_true", help=help_text)
         help_text = (
             "Add the value as a sibling of any existing values. The architectures failover and "
-            "majority have no siblings, so they replace the value"
+            "majority have no siblings, so they write only if the key is absent"
         )
         versions.add_argument("--no-replace", action="store_true", help=help_text)
     versions.add_argument("--context", type=parse_header_value, help=_CONTEXT_HELP[verb])

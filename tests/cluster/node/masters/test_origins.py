@@ -11,7 +11,7 @@ from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import assess_health
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.inputs import AcceptLossCommand, SnapshotQuery
-from cluster.protocol.messages import DeleteRequest, GetRequest
+from cluster.protocol.messages import DeleteRequest, GetRequest, Precondition, PutRequest
 from tests.cluster.node.masters.small_cluster import FOUNDERS, Mastered
 
 FOLLOWERS = FOUNDERS[1:]
@@ -101,10 +101,11 @@ def test_recorded_loss_ends_when_the_master_has_merged_the_earlier_data() -> Non
     assert cluster.until(lambda: cluster.masters() == ["n1"])
     assert cluster.node("n1").transfers.losses.status_rows()
     responses = []
-    for request in (GetRequest(b"old"), DeleteRequest(b"old")):
+    put_if_absent = PutRequest(b"old", b"new", condition=Precondition(absent=True))
+    for request in (GetRequest(b"old"), DeleteRequest(b"old"), put_if_absent):
         cluster.world.ask("n1", request, responses.append)
     cluster.wait(0.1)
-    assert [response.error for response in responses] == ["not known", "not known"]
+    assert [response.error for response in responses] == ["not known"] * 3
     assert (cluster.put("n1", "both", "new"), cluster.put("n1", "new", "new")) == ("ok", "ok")
     for name in FOLLOWERS:
         cluster.start(name)
