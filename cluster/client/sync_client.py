@@ -197,7 +197,8 @@ class Client:
         *,
         keep: Durability | None = None,
     ) -> RoomResult:
-        """Open a room unless it is already open.
+        """Open a room unless it is already open. Fail if it has another `keep` or a `behaviour` other than
+        the given one.
 
         `behaviour` is the `name` of a `JsonRoom` class (default: "quiz"), and its `init` method
         receives `argument`. `keep` selects where the state is stored (default: "checkpoint").

@@ -596,7 +596,7 @@ RefusalCode = Literal[
     "no such count", "no such flow", "no such member", "no such room", "no such state", "no such topic",
     "no such transfer", "nonsense", "not diverged", "not forgotten", "not known", "not started", "not stored",
     "not the master", "not understood", "nothing to drain",
-    "other keep", "overload", "quorum fixed",
+    "other behaviour", "other keep", "overload", "quorum fixed",
     "quorum too large", "rejoining", "reserved key", "reserved type", "room full", "stopped",
     "too few members", "too many flows", "too many hints", "too many listeners", "too many rooms", "too many siblings",
     "too many subscribers", "too many topics", "undone", "unknown", "unknown behaviour", "unreachable",

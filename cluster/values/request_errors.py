@@ -51,7 +51,7 @@ ERROR_RULES: Final = (
         "bad request", "bad room name", "bad topic", "bad type", "bad update", "empty key",
         "faults not allowed", "flow runs", "method not allowed", "no conditions", "no rooms",
         "no such count", "no such flow", "no such member", "no such path", "no such state",
-        "no such topic", "no such transfer", "not diverged", "other keep",
+        "no such topic", "no such transfer", "not diverged", "other behaviour", "other keep",
         "not forgotten", "not understood", "nothing to drain", "reserved key",
         "reserved topic", "reserved type", "unknown parameter", "upgrade required",
         "version not supported",

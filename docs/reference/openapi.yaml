@@ -764,7 +764,8 @@ paths:
       - name: behaviour
         in: query
         required: false
-        description: 'The room type, for `act=open` only (default: `quiz`).'
+        description: 'The room type, for `act=open` only. An existing room must have this type (default: `quiz`
+          for a new room, and any type for an existing one).'
         schema:
           type: string
       - name: keep
@@ -856,7 +857,7 @@ paths:
                 $ref: '#/components/schemas/Error'
         '409':
           description: 'The request failed. Error codes: `given up`, `diverged`, `not diverged`, `no such state`,
-            `other keep`, `no rooms`, `context too long`, `too many siblings`.'
+            `other behaviour`, `other keep`, `no rooms`, `context too long`, `too many siblings`.'
           content:
             application/json:
               schema:
@@ -2291,6 +2292,7 @@ x-error-codes:
     quorum, or because it is the fixed master. A drained node also refuses to undo its drain while no owner responds.
   undone: The leave was cancelled, so the node remains a member.
   nothing to drain: The architecture of the cluster doesn't support draining.
+  other behaviour: The room is already open with a different `behaviour`.
   other keep: The room is already open with a different `keep` mode.
   overload: The node has too many connections or pending requests. Retry later.
   quorum fixed: The architecture of the cluster doesn't accept the `r`, `w`, `pr` and `pw` parameters.

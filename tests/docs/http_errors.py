@@ -74,6 +74,7 @@ ERRORS: dict[str, tuple[int, str]] = {
     "too few members": (409, "The node refuses to leave or to drain, because the other running members are too few for a write quorum, or because it is the fixed master. A drained node also refuses to undo its drain while no owner responds."),
     "undone": (409, "The leave was cancelled, so the node remains a member."),
     "nothing to drain": (409, "The architecture of the cluster doesn't support draining."),
+    "other behaviour": (409, "The room is already open with a different `behaviour`."),
     "other keep": (409, "The room is already open with a different `keep` mode."),
     "overload": (503, "The node has too many connections or pending requests. Retry later."),
     "quorum fixed": (400, "The architecture of the cluster doesn't accept the `r`, `w`, `pr` and `pw` parameters."),

@@ -16,7 +16,7 @@ parameters:
   after: {in: query, text: "The key after which the page starts, from `next`."}
   type: {in: query, required: true, values: crdt, text: The CRDT type of the value.}
   act: {in: query, values: act, text: "The action to perform (default: `call`). For [a diverged room](../applications/rooms.md#resolve-a-diverged-room), `states` lists the states, and `resolve` continues with the state whose ID is the body."}
-  behaviour: {in: query, text: "The room type, for `act=open` only (default: `quiz`)."}
+  behaviour: {in: query, text: "The room type, for `act=open` only. An existing room must have this type (default: `quiz` for a new room, and any type for an existing one)."}
   keep: {in: query, values: keep, text: "The durability of the room's state, for `act=open` only (default: `checkpoint`). With `memory`, a crash loses the state. With `heir`, the state survives a crash of the room. With `checkpoint`, it also survives the failure of the node."}
   again: {in: query, values: ["0", "1"], text: "The value 1 marks the message as idempotent, so the node retries it if the outcome is unknown."}
   kept: {in: query, values: ["0", "1"], text: "The value 1 makes the node send its retained messages before the new ones."}
@@ -132,7 +132,7 @@ operations:
         headers: &room_headers [X-Masterless-Room-Node, X-Masterless-Room-Token]
       201: {text: The room was created., schema: RoomResult, headers: *room_headers}
       202: {text: The cast was accepted., schema: RoomResult, headers: *room_headers}
-    errors: [bad room name, bad act, bad behaviour, bad keep, bad number, bad message, not understood, unknown behaviour, no such room, given up, diverged, not diverged, no such state, other keep, no rooms, context too long, too many siblings, message too long, room full, crashed, damaged, mailbox full, no home, no master, no quorum, no worker, not known, not started, overload, too many hints, too many rooms, leaving, rejoining, stopped, wrong options, unknown]
+    errors: [bad room name, bad act, bad behaviour, bad keep, bad number, bad message, not understood, unknown behaviour, no such room, given up, diverged, not diverged, no such state, other behaviour, other keep, no rooms, context too long, too many siblings, message too long, room full, crashed, damaged, mailbox full, no home, no master, no quorum, no worker, not known, not started, overload, too many hints, too many rooms, leaving, rejoining, stopped, wrong options, unknown]
   DELETE /rooms/NAME:
     id: closeRoom
     summary: Close a room and delete its state.

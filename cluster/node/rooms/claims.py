@@ -56,7 +56,7 @@ from cluster.node.rooms.process import (
 from cluster.node.rooms.quarantine import quarantine_message
 from cluster.node.rooms.quiz import BEHAVIOURS, unknown_room_kind_message
 from cluster.node.rooms.reconcile import Resolution, resolve
-from cluster.node.rooms.runner import UNKNOWN_OUTCOME, RoomRunner, refusal_for_other_keep
+from cluster.node.rooms.runner import UNKNOWN_OUTCOME, RoomRunner, refusal_for_other_room
 from cluster.node.rooms.user_rooms import UserRooms, refusal_for_failed_job
 from cluster.protocol.membership.membership import Membership
 from cluster.protocol.messages import (
@@ -563,7 +563,9 @@ class RoomAcquirer:
         """
         newest = max(records, key=Checkpoint.sort_key, default=None)
         for message in list(claim.queue):
-            if newest and (refusal := refusal_for_other_keep(message.request, newest.keep)):
+            if newest and (
+                refusal := refusal_for_other_room(message.request, newest.behaviour, newest.keep)
+            ):
                 claim.queue.remove(message)
                 self._runner.respond(message.caller, refusal)
         opener = next((e.request for e in claim.queue if e.request.act == "open"), None)

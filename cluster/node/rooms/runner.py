@@ -107,15 +107,19 @@ def refusal_for_failed_delete(response: ClientResponse) -> Refusal:
     return Refusal(504, "unknown", detail)
 
 
-def refusal_for_other_keep(request: RoomRequest, keep: Durability) -> Refusal | None:
-    """Return the error for an `open` that asks for another durability than the existing room has."""
-    if request.act != "open" or request.keep == keep:
+def refusal_for_other_room(
+    request: RoomRequest, behaviour: str, keep: Durability
+) -> Refusal | None:
+    """Return the error for an `open` that asks for another kind or durability than the existing room has."""
+    is_named = request.names_behaviour or request.behaviour != "quiz"
+    is_other_kind = is_named and request.behaviour != behaviour
+    if request.act != "open" or (request.keep == keep and not is_other_kind):
         return None
     detail = (
-        f"not applied: {request.room} is already open with keep={keep}, not keep={request.keep}. "
-        "Open it with that mode, or close it first, which deletes its state"
+        f"not applied: {request.room} is already open with behaviour={behaviour} and keep={keep}. "
+        "Open it with those options, or close it first, which deletes its state"
     )
-    return Refusal(409, "other keep", detail)
+    return Refusal(409, "other behaviour" if is_other_kind else "other keep", detail)
 
 
 class RoomRunner:
@@ -300,7 +304,7 @@ class RoomRunner:
         user-defined rooms that need no callback.
         """
         now, request = self._out.now, message.request
-        if refusal := refusal_for_other_keep(request, process.keep):
+        if refusal := refusal_for_other_room(request, process.behaviour.name, process.keep):
             self.respond(message.caller, refusal)
             return
         if request.act in ("states", "resolve"):

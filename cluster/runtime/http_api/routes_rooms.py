@@ -205,7 +205,16 @@ async def post_to_room(api: ApiContext, name: str, request: HttpRequest) -> Http
         )
     write_id = parse_write_id(request, act, request.body)
     message = request.body.strip() if act == "resolve" else request.body
-    room_request = RoomRequest(name, act, message, behaviour, keep, idempotent, write_id)
+    room_request = RoomRequest(
+        name,
+        act,
+        message,
+        behaviour,
+        keep,
+        idempotent,
+        write_id,
+        names_behaviour="behaviour" in parameters,
+    )
     return _room_response(room_request, await submit_to_node(api.node, room_request, RoomResponse))
 
 

@@ -111,11 +111,15 @@ def test_an_open_visits_no_other_room(monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_running", [True, False])
-def test_opening_an_open_room_with_another_keep_mode_is_an_error(is_running):
+@pytest.mark.parametrize(
+    ("behaviour", "keep", "error"),
+    [("quiz", "checkpoint", "other keep"), ("shopping", "memory", "other behaviour")],
+)
+def test_opening_an_open_room_with_other_options_is_an_error(is_running, behaviour, keep, error):
     show = cluster(3)
     show.open("n1", "party", "memory")
     if not is_running:
         show.world.node(show.runner("party")).rooms.running_processes.clear()
-    response = show.world.call("n2", RoomRequest("party", "open", b"{}"))
-    assert (response.status, response.error) == (409, "other keep")
+    response = show.world.call("n2", RoomRequest("party", "open", b"{}", behaviour, keep))
+    assert (response.status, response.error) == (409, error)
     show.open("n2", "party", "memory")

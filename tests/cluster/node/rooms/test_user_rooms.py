@@ -72,6 +72,14 @@ def test_documented_example_survives_the_death_of_its_node(tmp_path: Path) -> No
 
 
 @pytest.mark.slow
+def test_open_rejects_the_default_behaviour_only_if_the_client_names_it(tmp_path: Path) -> None:
+    world = party(tmp_path).world
+    assert isinstance(world.call("n2", RoomRequest("party", "open")), RoomResponse)
+    refused = world.call("n2", RoomRequest("party", "open", names_behaviour=True))
+    assert (refused.status, refused.error) == (409, "other behaviour")
+
+
+@pytest.mark.slow
 def test_lists_from_both_sides_of_a_partition_are_merged(tmp_path: Path) -> None:
     show = party(tmp_path, merges=True)
     show.say("n1", "party", {"want": "milk"})

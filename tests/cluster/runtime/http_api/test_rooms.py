@@ -70,7 +70,9 @@ async def test_open_reports_whether_it_created_the_room(made: bool, status: int)
     node = FakeNode()
     sent = http("POST", "/rooms/a.b~c_D?act=open&behaviour=other&keep=heir", b'{"title": "x"}')
     got = await ask(node, RoomResponse(b"", N2, TOKEN, made=made), sent)
-    wanted = RoomRequest("a.b~c_D", "open", b'{"title": "x"}', "other", "heir")
+    wanted = RoomRequest(
+        "a.b~c_D", "open", b'{"title": "x"}', "other", "heir", names_behaviour=True
+    )
     assert node.asked == [wanted]
     assert got[0] == status
     decoded = msgspec.json.decode(got[2])
