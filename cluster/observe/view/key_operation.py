@@ -20,8 +20,8 @@ LABEL_CHARS_MAX: Final = 24
 """Characters of a key or a value that a notice shows."""
 VALUE_CHARS_MAX: Final = 200
 """Characters that are kept of each value that a read returns."""
-TYPED_VALUE_DETAIL: Final = "it has a typed value. To overwrite it, use :put --replace"
-"""The reason why a put of the dashboard doesn't replace a counter, a set or another typed value."""
+TYPED_VALUE_DETAIL: Final = "use :put --replace, because it has a typed value"
+"""The error for a put on a typed value. It begins with the advice, which must fit in 80 columns."""
 StaleCause = Literal[
     "sloppy-quorum", "rings-differ", "small-quorums", "other-master", "lost", "left-ring"
 ]
