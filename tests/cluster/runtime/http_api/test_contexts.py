@@ -117,6 +117,7 @@ def test_plain_delete_of_an_absent_key_keeps_a_concurrent_write(architecture, mo
 
 @ordered
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
+@pytest.mark.slow
 def test_repeat_of_an_applied_write_succeeds_under_a_new_master(architecture, method):
     cluster = start(architecture)
     context = cluster.client().put("k", "old").context
@@ -168,6 +169,7 @@ def test_plain_put_keeps_a_typed_value_that_its_read_has_missed(architecture, mo
     assert client.get("k").json() == 5
 
 
+@pytest.mark.slow
 def test_plain_put_keeps_a_typed_sibling():
     cluster = start("masterless")
     cluster.split("n1")
