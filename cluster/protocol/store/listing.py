@@ -122,7 +122,7 @@ class KeyLister:
             cluster=format_cluster_name(config.cluster, self._out.identity),
             architecture=config.architecture.kind,
             partitions=ring.partitions,
-            replicas=ring.replicas,
+            replicas=self._placement.replicas_before_evictions(),
             write_quorum=config.data.write_quorum,
             members=self._members_with_keys(),
             obstacle=self._obstacle(),

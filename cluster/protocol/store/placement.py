@@ -81,6 +81,15 @@ class Placement:
         self._out.emit(RingChanged(self.ring_table(), gained, len(owned_before - owned_after)))
         self.on_changed(old, self.ring)
 
+    def replicas_before_evictions(self) -> int:
+        """Return the number of replicas that earlier writes can have. The ring has fewer if too few
+        members remain after a removal.
+        """
+        if not self.uses_fallbacks:
+            return self.ring.replicas
+        members = {*self.ring.members, *self._members.removed_members()}
+        return min(self._out.config.ring.replicas, len(members))
+
     def owners_before_evictions(self, partition: int) -> tuple[NodeId, ...]:
         """Return the owners in a ring that still has the members that were removed for being dead. Both
         sides of a split compute the same owners, however long the split lasts. A draining member isn't

@@ -294,9 +294,14 @@ class Reads:
         """Return whether the read has proved that the key doesn't exist.
 
         That is the case when so many owners lack the key that the remaining owners can't form a
-        write quorum.
+        write quorum. An incomplete owner can have shared a write with a member that was removed since.
         """
-        return op.complete_owner_responses > self._placement.ring.replicas - self._write_quorum()
+        ring = self._placement.ring
+        replicas = ring.replicas
+        owner_responses = sum(node in op.values for node in ring.owners[op.partition])
+        if owner_responses > op.complete_owner_responses:
+            replicas = self._placement.replicas_before_evictions()
+        return op.complete_owner_responses > replicas - self._write_quorum()
 
     def _write_quorum(self) -> int:
         """Return the number of replicas that an acknowledged write is stored on."""
