@@ -32,8 +32,10 @@ class Loss(Struct, frozen=True, array_like=True):
     """The holders whose data has reached the partition's owners, sorted."""
     accepted: bool = False
     """Whether an operator has accepted the loss."""
-    started_empty: bool = False
-    """Whether the holders had every replica, so that the loss is certain once they are all gone."""
+    started_empty: bool | None = None
+    """Whether the holders had every replica, so that the loss is certain once they are all gone. It is
+    None if that is unknown, as in a record that version 0.16 has created or passed on.
+    """
 
     @property
     def is_open(self) -> bool:
@@ -60,10 +62,11 @@ def merge_losses(first: Loss, second: Loss) -> Loss:
     """
     if first.serial != second.serial:
         return max(first, second, key=lambda loss: loss.serial)
+    known = [loss.started_empty for loss in (first, second) if loss.started_empty is not None]
     return replace(
         first,
         needed=max(first.needed, second.needed),
         returned=tuple(sorted({*first.returned, *second.returned})),
         accepted=first.accepted or second.accepted,
-        started_empty=first.started_empty or second.started_empty,
+        started_empty=max(known, default=None),
     )

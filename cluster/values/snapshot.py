@@ -346,8 +346,18 @@ class LostPartitions(Struct, frozen=True, array_like=True):
     """The nodes that had the replicas."""
     awaited: tuple[NodeId, ...] = ()
     """The holders that are down, and that can still return with their data directories."""
-    is_certain: bool = False
-    """Whether the partitions started empty, and every disk that had their data is gone."""
+    started_empty: bool | None = None
+    """Whether the owners have none of the earlier data, or None if that is unknown."""
+
+    @property
+    def is_certain(self) -> bool:
+        """Whether the partitions started empty, and every disk that had their data is gone."""
+        return bool(self.started_empty) and self.state == "lost" and not self.awaited
+
+    @property
+    def might_be_empty(self) -> bool:
+        """Whether the owners can lack all earlier writes, and not only those that missed a replica."""
+        return self.started_empty is not False
 
 
 OtherClusterRelation = Literal["member", "seed", "history"]

@@ -296,12 +296,12 @@ def _rate_reachability(assessment: Assessment) -> tuple[ClaimMark, str]:
     total = len(assessment.replicas)
     if assessment.unreachable:
         word = "may be missing" if assessment.started_empty else "unreachable"
-        if assessment.unreachable <= assessment.lost_partitions:
+        if assessment.unreachable <= assessment.certainly_lost:
             word = "lost"
         return "no", f"{len(assessment.unreachable)} of {total} partitions {word}"
     if assessment.unreadable:
         return "no", f"{len(assessment.unreadable)} of {total} partitions unreadable"
-    if assessment.wiped:
+    if assessment.wiped or assessment.lost_partitions:
         return "no", "writes might be lost"
     if assessment.has_lost_data:
         return "no", "writes were lost"

@@ -39,8 +39,8 @@ from cluster.values.voters import StrictQuorum, Voters, VoterSets
 FENCES_MAX: Final = 8
 """Maximum number of fences in a checkpoint. It keeps the latest fence of each set of voters."""
 _PARTITION_LOST: Final = (
-    "the partition of the room's record has lost its data. Run `masterless status`, which shows how to "
-    "restore the data or accept the loss"
+    "the partition of the room's record might have lost data. Run `masterless status`, which shows "
+    "how to restore the data or accept the loss"
 )
 
 

@@ -61,7 +61,8 @@ def reported_as_missing(cluster: ObservedCluster, witness: NodeId) -> Partitions
     for name in cluster.live_nodes:
         if not cluster.node(witness).suspects(name):
             for report in cluster.node(name).lost_partitions or ():
-                missing.update(report.partitions)
+                if report.might_be_empty:
+                    missing.update(report.partitions)
     return frozenset(missing)
 
 

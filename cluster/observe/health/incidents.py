@@ -372,7 +372,7 @@ def _replica_rebuild_findings(assessment: Assessment, incident: Incident) -> lis
     removal = info_finding(
         "node-removed", text, short, subcode="rebuilding", nodes=[name, *assessment.down]
     )
-    if incident.missing_partitions or assessment.started_empty:
+    if incident.missing_partitions or assessment.doubted:
         return [removal]  # A transfer without a source rebuilds nothing.
     rebuilt = incident.stage("rebuilt")
     stage = rebuilt if rebuilt.open else incident.stage("one view")

@@ -77,7 +77,7 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
             return _next_step_text_variants(
                 [f"{restart}, or restore access to {endpoints}", restart]
             )
-        if not assessment.find_alarm("new-disks"):
+        if not (assessment.find_alarm("possible-loss") or assessment.find_alarm("new-disks")):
             return []
         # A wipe is recorded only as a kill if the incident had already ended.
         if any(

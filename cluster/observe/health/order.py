@@ -91,6 +91,7 @@ ORDER: Final = (
     "data-lost/new-cluster",
     "other-cluster",
     "data-lost/empty-side",
+    "data-lost/possible-loss",
     "data-lost/new-disks",
     "writes-discarded",
     "data-diverges/writes-missing",

@@ -36,10 +36,12 @@ from cluster.observe.state.data.coverage import (
 from cluster.observe.state.data.hint_backlogs import backlogged_nodes, pending_hints
 from cluster.observe.state.data.losses import (
     is_every_disk_emptied,
+    is_loss_certain,
     nodes_with_lost_data,
     partitions_only_on_failed_nodes,
     permanent_losses,
     reported_empty,
+    reported_partitions,
     write_audit_ran_before_recovery,
 )
 from cluster.observe.state.data.placement import (
@@ -142,12 +144,16 @@ class Assessment(Struct, frozen=True, kw_only=True):
     """The partitions that have no holder on any side."""
     started_empty: Partitions
     """The partitions whose owners serve requests without having the earlier data."""
+    doubted: Partitions
+    """The partitions that might lack acknowledged writes, including those in `started_empty`."""
     returning: Partitions
-    """The partitions in `started_empty` whose data is being copied from a node that has returned."""
+    """The partitions in `doubted` whose data is being copied from a node that has returned."""
     lost_partitions: Partitions
-    """The partitions in `started_empty` whose earlier data is on no known disk."""
+    """The partitions in `doubted` whose missing writes the known disks can't rule out."""
+    certainly_lost: Partitions
+    """The partitions in `lost_partitions` whose earlier data is on no known disk."""
     stranded: dict[NodeId, Partitions]
-    """The partitions in `started_empty`, by the absent node that might still have their data."""
+    """The partitions in `doubted`, by the absent node that might still have their data."""
     keepers: tuple[NodeId, ...]
     """The absent members that might have the only copies of keys, whatever the ring shows."""
     wiped: tuple[NodeId, ...]
@@ -237,7 +243,7 @@ class Assessment(Struct, frozen=True, kw_only=True):
         """Whether every side can read every partition, and no write is known to be missing."""
         if self.ring is None or not self.sides or self.has_lost_data or self.unconfirmed_writes:
             return False
-        if self.keepers:
+        if self.keepers or self.doubted:
             return False
         return all(len(side.readable) == self.ring.partitions for side in self.sides)
 
@@ -279,7 +285,9 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     write_quorum, read_quorum = write_and_read_quorums(view)
     stranded = partitions_only_on_failed_nodes(view, membership)
     live = [view.nodes[name] for name in membership.observers]
-    reported = reported_empty(live)
+    reported = reported_partitions(live)
+    losses = list(permanent_losses(view, live))
+    certain_losses = [report for report in losses if is_loss_certain(view, report)]
     # A report applies to the side that makes it, and an inference to every side.
     inferred = NO_PARTITIONS.union(*stranded.values()) - reported
     has_lost_every_disk = is_every_disk_emptied(view)
@@ -349,9 +357,11 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         hints={name: each.total for name, each in pending_hints(view.nodes.values(), now).items()},
         unreadable=unreadable,
         unreachable=_partitions_without_holder(replicas),
-        started_empty=reported | inferred,
-        returning=reported_empty(live, "returning"),
-        lost_partitions=NO_PARTITIONS.union(*(r.partitions for r in permanent_losses(view, live))),
+        started_empty=reported_empty(live) | inferred,
+        doubted=reported | inferred,
+        returning=reported_partitions(live, "returning"),
+        lost_partitions=NO_PARTITIONS.union(*(report.partitions for report in losses)),
+        certainly_lost=NO_PARTITIONS.union(*(report.partitions for report in certain_losses)),
         stranded=stranded,
         keepers=absent_keepers(live),
         wiped=nodes_with_lost_data(view, now),

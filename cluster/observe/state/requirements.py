@@ -205,7 +205,7 @@ def _storage_requirements(
     writable = [node for node in up if node.name not in unusable]
     owners = tuple(node.name for node in writable if node.name in ring.members)
     filling = tuple((node.name, node.filling_partitions) for node in up if node.filling_partitions)
-    empty = assessment.started_empty
+    empty = assessment.doubted
     complete, moving = _LAYOUTS.get(
         ring, (filling, empty), lambda: _synced_and_in_transfer_layouts(ring, dict(filling), empty)
     )

@@ -113,7 +113,7 @@ def _has_fault_since(view: ClusterView, now: int, since: int) -> bool:
 
 def _has_settled_on(assessment: Assessment, ring: RingTable) -> bool:
     """Return whether all members are up, use this ring, and have received their partitions."""
-    if assessment.is_split or assessment.started_empty:
+    if assessment.is_split or assessment.doubted:
         return False
     if any(name in ring.members for name in assessment.down):
         return False

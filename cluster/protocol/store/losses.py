@@ -122,8 +122,9 @@ class Losses:
         elif awaited and present + forgotten + len(awaited) >= loss.needed:
             state = "unreachable"
         holders = _sorted_names(name for name, _ in loss.outstanding)
-        is_certain = loss.started_empty and not present and not awaited
-        return LostPartitions((), state, holders, _sorted_names(awaited), is_certain)
+        # A holder that is back has refilled the partition, even if the loss needs further holders.
+        started_empty = False if present and state != "returning" else loss.started_empty
+        return LostPartitions((), state, holders, _sorted_names(awaited), started_empty)
 
     # --- creating and merging records ---------------------------------------------------------
 
@@ -144,16 +145,17 @@ class Losses:
 
     def record_empty_master(self, old_disk: DiskId) -> None:
         """Record the loss of every partition, because a master serves without its earlier data."""
-        had_only_replica = self._out.config.architecture.kind == "single"
+        # The followers of a `failover` master might still have its data.
+        started_empty = True if self._out.config.architecture.kind == "single" else None
         for partition in range(self._placement.ring.partitions):
             loss = self._new_loss(partition, {old_disk}, needed=1)
-            self.record(replace(loss, started_empty=had_only_replica))
+            self.record(replace(loss, started_empty=started_empty))
 
     def record_replaced_master(self, old_disk: DiskId) -> None:
         """Record and save the loss of every partition, because a former `failover` master might have
         had the only copy of any write.
         """
-        self.record_empty_master(old_disk)
+        self.record_unread(range(self._placement.ring.partitions), {old_disk}, needed=1)
         self.save()
 
     def record_master_refilled(self, created_at_ms: int, former_masters: set[DiskId]) -> None:
@@ -184,7 +186,7 @@ class Losses:
         earlier = self._find(partition, holders)
         if earlier is not None:
             serial = max(serial, earlier.serial + 1)
-        loss = Loss(partition, holders, serial, needed)
+        loss = Loss(partition, holders, serial, needed, started_empty=False)
         return replace(loss, accepted=self._is_given_up(loss))
 
     def record(self, loss: Loss) -> None:

@@ -360,7 +360,7 @@ def format_loss_preview(preview: dict[str, Any]) -> list[str]:
     if partitions := preview["partitions"]:
         lines.append(
             f"  The nodes will stop reporting that {counted(len(partitions), 'partition')} "
-            f"started empty: {', '.join(map(str, partitions))}."
+            f"might lack writes: {', '.join(map(str, partitions))}."
         )
     if names := preview["new_disks"]:
         lines.append(

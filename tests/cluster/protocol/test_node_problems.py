@@ -38,7 +38,7 @@ N1, N2, N3, N9 = map(NodeId, ("n1", "n2", "n3", "n9"))
 VOTER = VotingState((N1, N2, N3), "voter", established=True)
 STRANGER = OtherClusterNode(N9, Address("h:1"), Address("h:2"), "other", "member")
 REPORTS = {
-    "replicas-lost": {"lost_partitions": (LostPartitions((1,), "lost", (N9,)),)},
+    "replicas-lost": {"lost_partitions": (LostPartitions((1,), "lost", (N9,), (), True),)},
     "owners-removed": {"lost_partitions": (LostPartitions((1,), "unreachable", (N9,), (N9,)),)},
     "holders-stopped": {"awaited_members": (N9,)},
     "new-disks": {"new_disks": (N1, N2), "unproven": 1},

@@ -113,12 +113,12 @@ def test_only_the_restart_with_old_disks_has_the_warning() -> None:
     view, now = observer.status(), observer.now
     report = with_applicable_advice(build_status(view, now), view, now)
     (loss,) = (reason for reason in report.reasons if reason.subcode == "replicas-lost")
-    for steps, warning in ((loss.steps, "discards"), (report.advice, "will be lost")):
-        assert [warning in step for step in steps] == ["restart" in step for step in steps]
-        (stop,) = (step for step in steps if "stop all nodes" in step)
-        assert stop.lower().startswith("if ")
-        assert "restart" not in stop
-        assert stop != steps[0]
+    assert ["discards" in step for step in loss.steps] == ["restart" in step for step in loss.steps]
+    steps = (*loss.steps, *report.advice)
+    (stop,) = (step for step in steps if "stop all nodes" in step)
+    assert stop.lower().startswith("if ")
+    assert "restart" not in stop
+    assert stop != steps[0]
 
 
 def test_a_node_that_fails_after_it_has_lost_its_disk_is_to_be_brought_back() -> None:

@@ -212,6 +212,8 @@ def _predict(assessment: Assessment, side: Side) -> Outcome:
         return "failing"
     if side.is_impaired or side.depends_on_unread or side.readable != answered:
         return "unknown"
+    if assessment.doubted:
+        return "unknown"  # A read of a missing key fails.
     return "served"
 
 
@@ -314,7 +316,7 @@ def _effect_without_outage(
 ) -> ClientEffect:
     is_impaired = any(side.is_impaired for side in assessment.sides)
     is_new = any(side.is_new_cluster for side in assessment.sides)
-    if (assessment.started_empty or is_new) and not failures:
+    if (assessment.doubted or is_new) and not failures:
         text = _writes_succeed_but(assessment, "reads can miss data", scope)
         if is_impaired:
             text = "Requests can time out, and reads can miss data"

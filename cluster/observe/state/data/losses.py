@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from msgspec.structs import replace
+
 from cluster.analysis.incidents.stranded import unavailable_partitions
 from cluster.observe.state.nodes.agreement import MemberViews, is_live
 from cluster.observe.state.nodes.keepers import absent_keepers
@@ -16,7 +18,7 @@ from cluster.values.snapshot import LostPartitions
 def partitions_only_on_failed_nodes(
     view: ClusterView, membership: MemberViews
 ) -> dict[NodeId, frozenset[int]]:
-    """Return the partitions whose new owners started empty, by the absent node that has their data.
+    """Return the partitions that might lack writes, by the absent node that can have those writes.
 
     Nodes of earlier releases don't report them, so the observed ring changes are used instead. A
     node that an operator has forgotten is omitted.
@@ -24,7 +26,7 @@ def partitions_only_on_failed_nodes(
     stranded: dict[NodeId, frozenset[int]] = {}
     nodes = [view.nodes[name] for name in membership.observers]
     for report in loss_reports(nodes, "unreachable"):
-        for name in _awaited_with_data(view, report):
+        for name in awaited_with_data(view, report):
             stranded[name] = stranded.get(name, frozenset()).union(report.partitions)
     if any(node.lost_partitions is not None for node in nodes):
         return stranded
@@ -39,7 +41,7 @@ def partitions_only_on_failed_nodes(
     return stranded
 
 
-def _awaited_with_data(view: ClusterView, report: LostPartitions) -> list[NodeId]:
+def awaited_with_data(view: ClusterView, report: LostPartitions) -> list[NodeId]:
     """Return the awaited nodes of a report, except for those that were wiped. Peers learn of a
     wiped disk only when its node restarts.
     """
@@ -51,22 +53,36 @@ def _awaited_with_data(view: ClusterView, report: LostPartitions) -> list[NodeId
 
 
 def permanent_losses(view: ClusterView, nodes: Iterable[NodeView]) -> Iterator[LostPartitions]:
-    """Yield the nodes' reports of partitions whose earlier data is on no known disk."""
+    """Yield the nodes' reports of losses that the known disks can't end."""
     for report in loss_reports(nodes):
-        is_wiped = report.state == "unreachable" and not _awaited_with_data(view, report)
+        is_wiped = report.state == "unreachable" and not awaited_with_data(view, report)
         if report.state == "lost" or is_wiped:
             yield report
 
 
+def is_loss_certain(view: ClusterView, report: LostPartitions) -> bool:
+    """Return whether a report of `permanent_losses` proves that the earlier writes are gone."""
+    return replace(report, state="lost", awaited=tuple(awaited_with_data(view, report))).is_certain
+
+
 def loss_reports(nodes: Iterable[NodeView], state: str | None = None) -> Iterator[LostPartitions]:
-    """Yield the nodes' reports of partitions that started empty, optionally only those in one state."""
+    """Yield the nodes' reports of open losses, optionally only those in one state."""
     for node in nodes:
         for report in node.lost_partitions or ():
             if state in (None, report.state):
                 yield report
 
 
-def reported_empty(nodes: Iterable[NodeView], state: str | None = None) -> frozenset[int]:
+def reported_empty(nodes: Iterable[NodeView]) -> frozenset[int]:
+    """Return the partitions of `loss_reports` that might have none of their earlier data."""
+    partitions: set[int] = set()
+    for report in loss_reports(nodes):
+        if report.might_be_empty:
+            partitions.update(report.partitions)
+    return frozenset(partitions)
+
+
+def reported_partitions(nodes: Iterable[NodeView], state: str | None = None) -> frozenset[int]:
     """Return the partitions of `loss_reports`."""
     partitions: set[int] = set()
     for report in loss_reports(nodes, state):

@@ -96,6 +96,20 @@ def test_two_dead_replicas_block_the_room_until_one_returns(dead: tuple[int, int
 
 
 @pytest.mark.slow
+@pytest.mark.long
+def test_room_in_a_possible_loss_names_that_loss_instead_of_absent_nodes() -> None:
+    simulation, owners = start()
+    for name in owners[:2]:
+        simulation.wipe(name)
+    for name in owners[:2]:
+        simulation.start(name)
+    simulation.run(10)
+    assert not add(simulation, owners[2])
+    (alarm,) = (f for f in simulation.status().findings if f.subcode == "room-lacks-majority")
+    assert alarm.next_step == "restore the missing data, or accept its loss"
+
+
+@pytest.mark.slow
 def test_a_join_during_a_split_creates_no_second_majority() -> None:
     simulation, owners = start()
     side = {owners[0], *(node for node in NODES if node not in owners)}

@@ -6,6 +6,7 @@ import pytest
 
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.next_steps import required_action_texts
+from cluster.observe.state.assessment import assess
 from cluster.protocol.inputs import JoinCommand
 from cluster.values.members import NodeId
 from masterless import Simulation
@@ -61,6 +62,33 @@ def test_partitions_of_a_wiped_node_are_lost_before_it_returns() -> None:
     *_, scene = ScenarioRun(Scenario(("kill n3", 16, "wipe n3", 1), nodes=3, replicas=1)).scenes()
     alarm = assess_health(scene.view, scene.now).alarms[0]
     assert (alarm.subcode, alarm.nodes) == ("replicas-lost", ("n3",))
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("count", "subcode", "state"),
+    [(2, "possible-loss", "DATA AT RISK"), (3, "replicas-lost", "DATA LOSS")],
+)
+def test_loss_is_certain_only_if_every_replica_is_gone(
+    count: int, subcode: str, state: str
+) -> None:
+    cluster = Simulation(5)
+    wiped = ("n1", "n2", "n3")[:count]
+    for name in wiped:
+        cluster.wipe(name)
+    for name in wiped:
+        cluster.start(name)
+    cluster.run(10)
+    status = cluster.status()
+    report = assess_health(status.view, status.at)
+    assert (report.alarms[0].subcode, report.alarms[0].nodes, report.state) == (
+        subcode,
+        wiped,
+        state,
+    )
+    assessment = assess(status.view, status.at)
+    assert assessment.unreachable == assessment.certainly_lost < assessment.doubted
 
 
 @pytest.mark.slow

@@ -18,6 +18,7 @@ from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.client_writes import write_findings
 from cluster.observe.state.data.losses import (
+    awaited_with_data,
     has_forgotten,
     permanent_losses,
     write_audit_ran_before_recovery,
@@ -171,13 +172,26 @@ def check_client_writes(assessment: Assessment) -> list[Finding]:
 
 
 def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
+    """Report the recorded losses that no known disk can end. A certain loss includes the possible ones,
+    because they have the same remedy.
+    """
     if not assessment.lost_partitions:
         return
-    reports = permanent_losses(assessment.view, assessment.live_nodes)
-    names = sorted_nodes(chain.from_iterable(report.holders for report in reports))
-    impact = f"Earlier writes to {counted(len(assessment.lost_partitions), 'partition')} are lost"
+    reports = list(permanent_losses(assessment.view, assessment.live_nodes))
+    awaited = {name for report in reports for name in awaited_with_data(assessment.view, report)}
+    holders = set(chain.from_iterable(report.holders for report in reports))
+    names = sorted_nodes(holders - awaited or holders)
     old_disks = f"the old {singular_or_plural(names, 'disk', 'disks')} of {joined(names)}"
-    cause = f"only {old_disks} had them"
+    certain = len(assessment.certainly_lost)
+    possible = len(assessment.lost_partitions) - certain
+    if certain:
+        subcode, cause = "replicas-lost", f"only {old_disks} had them"
+        impact = f"Earlier writes to {counted(certain, 'partition')} are lost"
+        if possible:
+            cause += f", and some writes to {possible} more might be lost too"
+    else:
+        subcode, cause = "possible-loss", f"{old_disks} might have had their only copies"
+        impact = f"Some writes to {counted(possible, 'partition')} might be lost"
     steps = [
         f"look for {old_disks}",
         "if you find that data, stop all nodes",  # A running peer would reject an old disk as outdated.
@@ -185,7 +199,7 @@ def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
         f"to give up the earlier writes instead, run {accept_loss_command(assessment)}",
     ]
     yield diagnosed_finding(
-        "data-lost", impact, cause, nodes=names, subcode="replicas-lost", short_step=steps[0]
+        "data-lost", impact, cause, nodes=names, subcode=subcode, short_step=steps[0]
     ).with_steps(steps)
 
 
@@ -196,8 +210,11 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
     partitions: set[int] = set()
     names: list[NodeId] = []
     for name in sorted_nodes(assessment.stranded):
-        if unreachable := assessment.stranded[name] & assessment.unreachable:
-            partitions |= unreachable
+        missing = assessment.stranded[name] & assessment.unreachable
+        if name not in assessment.membership.observers:
+            missing |= assessment.stranded[name] - assessment.started_empty
+        if missing:
+            partitions |= missing
             names.append(name)
     if not partitions:
         return
@@ -372,6 +389,8 @@ def empty_disk_advice(case: Case) -> Iterator[AdviceStep]:
     yield AdviceStep(
         f"Check the mounts and the --data option of {joined(emptied)} for the old data."
     )
+    if any(alarm.subcode in ("replicas-lost", "possible-loss") for alarm in case.alarms):
+        return  # That alarm has the remaining steps.
     parts = [
         "If the old disks were only unmounted, stop all nodes.",
         "Once all nodes are stopped, mount the old disks.",
@@ -379,7 +398,7 @@ def empty_disk_advice(case: Case) -> Iterator[AdviceStep]:
         "will be lost.",
     ]
     yield AdviceStep.of_parts(parts, is_destructive=True)
-    has_other_remedy = ("replicas-lost", "new-cluster", "holders-stopped")
+    has_other_remedy = ("new-cluster", "holders-stopped")
     if not any(alarm.subcode in has_other_remedy for alarm in case.alarms):
         text = (
             f"If the old disks are lost, run {accept_loss_command(assessment)} to clear this alert."
@@ -472,6 +491,17 @@ RULES: Final = (
         "Some nodes were seen to restart with empty data directories. They accept writes, but "
         "can't reach any node that has the earlier data.",
         state="DATA AT RISK",
+    ),
+    Rule(
+        "data-lost/possible-loss",
+        check_lost_partitions,
+        "critical",
+        "The nodes have recorded that disks which were replaced might have had the only copies of "
+        "some writes. Requests for missing keys fail until the disks return or you accept the loss.",
+        explains=Symptom.REPLICA_COUNT | Symptom.RATES,
+        replaces=("data-lost/new-disks",),
+        state="DATA AT RISK",
+        advice=_EMPTY_DISK_ADVICE,
     ),
     Rule(
         "data-lost/new-disks",
