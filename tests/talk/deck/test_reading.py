@@ -255,7 +255,9 @@ def test_blocks_are_assigned_to_their_columns() -> None:
 
 
 def test_both_slide_separators_work_and_a_trailing_one_adds_no_slide() -> None:
-    deck = read("a\n<!-- end_slide -->\nb\n\n---\n\nc\n<!-- end_slide -->\n\n")
+    deck = read(
+        "a\n<!-- end_slide -->\nb\n\n---\n\nc\n<!--\ntalk:\n  plan: 9s\n-->\n<!-- end_slide -->\n\n"
+    )
     assert [slide.number for slide in deck.slides] == [1, 2, 3]
     assert [slide.line for slide in deck.slides] == [1, 3, 7]
 

@@ -89,7 +89,7 @@ def test_failover_report_covers_the_whole_outage(capsys) -> None:
 
 @pytest.mark.parametrize(
     ("argument", "status"),
-    [("missing.rec", 1), (__file__, 1), ("redis://127.0.0.1:1?x=secret", 2)],
+    [("missing.rec", 3), (__file__, 3), ("redis://127.0.0.1:1?x=secret", 2)],
     ids=["missing", "other-format", "external"],
 )
 def test_unusable_argument_is_an_error(argument, status, capsys) -> None:
