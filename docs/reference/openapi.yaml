@@ -1689,7 +1689,8 @@ components:
           description: The number of partitions.
         replicas:
           type: integer
-          description: The number of owners of a partition in the node's ring.
+          description: The number of owners that a partition has in the node's ring, or had before dead members
+            were removed.
         write_quorum:
           type: integer
           description: The default write quorum.
@@ -2126,7 +2127,9 @@ components:
           type: array
           items:
             type: integer
-          description: 'For `accept-loss`, the partitions whose empty start to accept (default: all).'
+          description: 'For `accept-loss`, the partitions whose loss to accept (default: all). An unknown partition
+            returns 400. The node also accepts every loss that isn''t recorded for a partition, such as discarded
+            writes.'
         partition:
           type: integer
           description: For `transfer`, the number of the partition.
