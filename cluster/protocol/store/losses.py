@@ -95,6 +95,17 @@ class Losses:
         claim = self._members.claims.get(name)
         return claim is not None and disk < claim.directory_epoch
 
+    def without_replacements(self, disks: set[DiskId]) -> set[DiskId]:
+        """Omit the disks that have replaced an erased one of these. The replicas of a write are on
+        different members, so the disks of one member count once, unless one replica is a quorum.
+        """
+        if self._out.config.data.write_quorum == 1:
+            return disks
+        oldest_erased: dict[NodeId, int] = {}
+        for name, disk in sorted(filter(self.is_erased, disks)):
+            oldest_erased.setdefault(name, disk)
+        return {(name, disk) for name, disk in disks if disk <= oldest_erased.get(name, disk)}
+
     def status_rows(self) -> tuple[LostPartitions, ...]:
         """Return the open losses, grouped by their holders and state."""
         groups: dict[LostPartitions, set[int]] = {}
@@ -131,6 +142,7 @@ class Losses:
     def record_empty_start(self, partition: int, unavailable: set[DiskId]) -> None:
         """Record a loss if the unavailable holders might have had every replica of a write."""
         unavailable = {disk for disk in unavailable if not self._was_drained_earlier(disk)}
+        unavailable = self.without_replacements(unavailable)
         needed = len(unavailable) - self._placement.ring.replicas + 1
         if needed >= 1:
             self.record(replace(self._new_loss(partition, unavailable, needed), started_empty=True))
@@ -204,7 +216,7 @@ class Losses:
         if quorum == 1 or not self._placement.uses_fallbacks:
             return
         missing = {disk for loss in self._open_losses() for disk in loss.outstanding}
-        erased = set(filter(self.is_erased, missing))
+        erased = self.without_replacements(set(filter(self.is_erased, missing)))
         needed = len(erased) - quorum + 1
         if needed < 1:
             return

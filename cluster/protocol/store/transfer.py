@@ -691,7 +691,7 @@ class Transfers:
             return
         self._flag_possible_data_loss(transfer)
         earlier_losses = self.losses.records
-        if not (transfer.merged or self._count_damaged_replicas(transfer)):
+        if not (transfer.merged or self._damaged_replicas(transfer)):
             self._record_empty_start(transfer)
         self._record_unread_quorum(transfer)
         has_unread_keepers = self._record_unread_keepers(transfer)
@@ -726,18 +726,21 @@ class Transfers:
         holders = set(self.holders.of(partition)).union(*transfer.holders.values())
         # A complete source has already accounted for its earlier disks.
         unread = {d for d in holders - self._read_disks(transfer) if d[0] not in transfer.merged}
+        unread = self.losses.without_replacements(unread)
         needed = len(unread) - quorum + 1
         if needed >= 1:
             self.unread_holders.add(self.losses.pending_loss(partition, unread, needed))
-        if damaged := self._count_damaged_replicas(transfer):
+        if damaged := self._damaged_replicas(transfer) - {name for name, _ in unread}:
             # A corrupt record is an erased replica that can't return.
-            needed = min(len(unread), needed + damaged)
+            needed = min(len(unread), needed + len(damaged))
             if needed >= 1:
                 self.losses.record_unread((partition,), unread, needed)
 
-    def _count_damaged_replicas(self, transfer: PartitionTransfer) -> int:
-        is_own_damaged = transfer.partition in self.source.damaged
-        return len(transfer.damaged_sources - transfer.merged) + is_own_damaged
+    def _damaged_replicas(self, transfer: PartitionTransfer) -> set[NodeId]:
+        names = transfer.damaged_sources - transfer.merged
+        if transfer.partition in self.source.damaged:
+            names.add(self._out.name)
+        return names
 
     def _read_disks(self, transfer: PartitionTransfer) -> set[DiskId]:
         """Return the disks whose data for the partition this node now has."""
@@ -755,7 +758,7 @@ class Transfers:
             return False
         read = self._read_disks(transfer)
         keepers = {(claim.name, claim.disk) for claim in off_ring_keepers(self._members)} - read
-        unread = (
+        unread = self.losses.without_replacements(
             keepers.union(self.holders.of(transfer.partition), *transfer.holders.values()) - read
         )
         needed = len(keepers)

@@ -115,6 +115,26 @@ def test_disks_that_are_replaced_in_turn_after_two_removals_record_nothing():
     assert not has_records(world)
 
 
+@pytest.mark.parametrize("second_fault", ["wipe", "corruption"])
+def test_two_faults_of_one_nodes_disks_are_one_lost_replica(second_fault):
+    world, (erased, intact) = stopped_with_only_copies(3)
+    world.rejoin(erased, wipe=True)
+    world.run(0.3)
+    if second_fault == "wipe":
+        world.kill(erased)
+        world.rejoin(erased, wipe=True)
+    else:
+        disk = world.hosts[NodeId(erased)].disk
+        partition, key = disk.partition_key_pairs()[0]
+        disk.try_corrupt_record(partition, key)
+        world.call(erased, GetRequest(key))
+    world.settle()
+    assert world.states() == {"unreachable"}
+    world.rejoin(intact)
+    world.until(lambda: not world.states(), 20)
+    assert not unknown_partitions(world)
+
+
 def test_nodes_that_were_removed_in_turn_can_return_empty_together():
     world = WrittenWorld(5, 3)
     pair = world.owners_of(0)[:2]
