@@ -324,8 +324,14 @@ class Reads:
             for name in sorted({*members, *not_queried, *self._members.removed_members()})
             if name not in op.values
             and (name in op.pending or name in not_queried or not alive(name))
+            and not self._has_handed_over(name)
         ]
         return tuple(unreachable) if len(unreachable) >= self._write_quorum() else ()
+
+    def _has_handed_over(self, name: NodeId) -> bool:
+        """Return whether the owners have all writes of a member, which an outdated ring can still list."""
+        claim = self._members.claims.get(name)
+        return claim is not None and claim.draining and not claim.might_have_unique_writes
 
     def speculation_delay(self) -> DurationUs:
         """Return how long a read waits before it sends a speculative request, in microseconds."""

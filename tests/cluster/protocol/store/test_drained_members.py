@@ -39,6 +39,15 @@ def test_drained_members_block_missing_keys_only_without_the_guard(state, guards
     assert node.core.coordinator.reads.unseen_members() == (() if guards_undo else (D, E))
 
 
+def test_drained_members_block_nothing_while_an_outdated_ring_lists_them():
+    node = ScriptedNode()
+    node.restart()
+    for name in (D, E):
+        node.mark(name, DEAD, draining=True, is_drain_complete=True, guards_undo=True)
+    assert D in node.core.placement.ring.members
+    assert is_absence_proven(node)
+
+
 def test_drained_members_block_again_after_their_rollback():
     node = restarted_owner()
     for name in (D, E):
