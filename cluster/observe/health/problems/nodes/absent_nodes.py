@@ -363,8 +363,13 @@ def _might_have_only_copies(assessment: Assessment, lost: Sequence[NodeId]) -> b
 
 
 def _without_drained(assessment: Assessment, names: Sequence[NodeId]) -> list[NodeId]:
-    """Omit the nodes that can't have a write that the owners lack."""
-    drained = drained_members(assessment.live_nodes) - possible_holders(assessment.live_nodes)
+    """Omit the nodes that can't have a write that the owners lack. After a loss, even the old copies
+    of a drained node might be the only ones.
+    """
+    live = assessment.live_nodes
+    if any(node.lost_partitions for node in live):
+        return list(names)
+    drained = drained_members(live) - possible_holders(live)
     return [name for name in names if name not in drained]
 
 
