@@ -22,7 +22,7 @@ from cluster.protocol.records.crdt import SetAdd
 from cluster.protocol.records.receipts import derive_write_id
 from cluster.values.ring_options import ring_options
 from cluster.values.rooms import NO_TOKEN
-from tests.support.scripted import DEAD, EMPTY, KEY, A, B, C, ScriptedNode, claim
+from tests.support.scripted import DEAD, DELETED, EMPTY, KEY, A, B, C, ScriptedNode, claim
 
 MASTERLESS, FAILOVER = ring_options("masterless", 3, ()), ring_options("failover", 3, ())
 PUT = PutRequest(KEY, b"value", w=1)
@@ -81,7 +81,8 @@ def test_node_also_waits_for_a_member_that_it_considers_dead():
 
 @pytest.mark.slow
 def test_postponed_repeat_keeps_the_time_of_its_first_attempt():
-    node = ScriptedNode(data={"write_quorum": 1})
+    node = ScriptedNode(data={"read_quorum": 1, "write_quorum": 1})
+    node.store(DELETED)  # The read before an update then needs no peer.
     for number in range(RECEIPTS_MAX + 2):
         node.ask(UpdateRequest(KEY, SetAdd((number,)), write_id=derive_write_id(number)))
     upgraded(node)

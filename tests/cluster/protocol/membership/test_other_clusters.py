@@ -10,8 +10,15 @@ from cluster.facts.envelope import Fact
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import HealthReport, assess_health
 from cluster.observe.view.model import ClusterView
-from cluster.protocol.inputs import AcceptLossCommand, JoinCommand, SnapshotQuery
-from cluster.protocol.messages import DeleteRequest, GetRequest, PutRequest, ReadResponse, Refusal
+from cluster.protocol.inputs import AcceptLossCommand, JoinCommand, KeyCoverageQuery, SnapshotQuery
+from cluster.protocol.messages import (
+    DeleteRequest,
+    GetRequest,
+    PutRequest,
+    ReadResponse,
+    Refusal,
+    RoomRequest,
+)
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
@@ -132,6 +139,17 @@ def test_empty_cluster_refuses_requests_until_the_other_is_stopped_and_given_up(
     assert two.read_errors(*REPLACED) == {"rejoining"}
     two.cluster.send_requests((name, AcceptLossCommand(())) for name in REPLACED)
     assert two.read_errors(*REPLACED) == {""}
+
+
+@pytest.mark.slow
+def test_empty_cluster_opens_no_room_and_supports_no_list() -> None:
+    two = TwoClusters()
+    two.restart_leftover()
+    room, coverage = two.cluster.send_requests(
+        [("n1", RoomRequest("new", "open", keep="memory")), ("n1", KeyCoverageQuery())]
+    )
+    assert room.response.error == "rejoining"
+    assert coverage.response.obstacle
 
 
 @pytest.mark.slow

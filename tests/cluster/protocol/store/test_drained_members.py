@@ -4,10 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.protocol.messages import GetRequest, ReapAsk, Refusal, ReplicaRead, ReplicaValue
+from cluster.protocol.messages import (
+    GetRequest,
+    PushPull,
+    ReapAsk,
+    Refusal,
+    ReplicaRead,
+    ReplicaValue,
+)
 from cluster.protocol.records.versions import EMPTY
 from cluster.values.members import MemberState
-from tests.support.scripted import ALIVE, DEAD, DELETED, KEY, REMOVED, D, E, ScriptedNode
+from tests.support.scripted import ALIVE, DEAD, DELETED, KEY, REMOVED, B, C, D, E, ScriptedNode
 
 
 def restarted_owner(state: MemberState = DEAD, *, guards_undo: bool = True) -> ScriptedNode:
@@ -69,3 +76,14 @@ def test_removal_of_tombstones_waits_for_drained_members():
     node.store(DELETED)
     node.fire("reap", late_us=node.config.reap.tombstone_grace_us)
     assert node.recipients(ReapAsk) == []
+
+
+@pytest.mark.parametrize("guards_undo", [True, False], ids=["current", "0.16"])
+def test_empty_node_waits_for_drained_members_only_without_the_guard(guards_undo):
+    node = restarted_owner(guards_undo=guards_undo)
+    node.members.is_waiting = True
+    for name in (B, C):
+        node.receive(
+            name, PushPull(node.members.all_records(), answer=True, partitions=1, has_data=False)
+        )
+    assert node.members.is_waiting != guards_undo
