@@ -7,6 +7,7 @@ import pytest
 from cluster.protocol.inputs import AcceptLossCommand
 from tests.cluster.node.masters.failover_support import strict_status
 from tests.cluster.node.masters.small_cluster import FOUNDERS, Mastered
+from tests.system.procedures.simulated import run_with_json
 
 pytestmark = pytest.mark.slow
 
@@ -51,11 +52,19 @@ def test_loss_is_reported_across_restarts_until_it_is_accepted() -> None:
     assert [cluster.get("n3", key) for key in ("k", "absent")] == ["v", "!not known"]
     exit_status, subcodes = strict_status(cluster)
     assert exit_status == 1
-    assert "replicas-lost" in subcodes
+    assert "possible-loss" in subcodes
     cluster.ask("n3", AcceptLossCommand())
     cluster.wait(1)
     restart_all(cluster)
     assert not lost_holders(cluster)
+
+
+def test_status_does_not_advise_a_restart_with_the_old_disk() -> None:
+    cluster = after_failover()
+    replace_disk(cluster, "n1")
+    _, report = run_with_json(cluster.world, "status", cluster.world.host("n2").http_address)
+    assert "repeat their writes" in str(report)
+    assert "stop all nodes" not in str(report)
 
 
 def test_master_that_returns_empty_before_the_failover_gives_a_loss() -> None:

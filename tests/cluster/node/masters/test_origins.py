@@ -47,7 +47,7 @@ def assert_all_nodes_have_all_writes(
     cluster.wait(8)
     assert [cluster.get("n3", key) for key in ("old", "both", "new")] == ["old", "new", "new"]
     assert all(cluster.copies(name) == cluster.copies("n1") for name in FOUNDERS)
-    assert loss_subcodes(cluster) == ({"replicas-lost"} if is_master_disk_lost else set())
+    assert loss_subcodes(cluster) == ({"possible-loss"} if is_master_disk_lost else set())
 
 
 def loss_subcodes(cluster: Mastered) -> set[str]:

@@ -181,7 +181,7 @@ class FailoverHistory(MasterHistory):
         if not self._find_unreadable_keys(cluster):
             return
         is_lost = master.node is not None and master.node.transfers.losses.status_rows()
-        self._check_status("replicas-lost" if is_lost else "corrupt-records")
+        self._check_status("possible-loss" if is_lost else "corrupt-records")
         self.faults.send_acceptance(master.name)
         self.settle(partial(self._find_unreadable_keys, cluster), SECOND)
 

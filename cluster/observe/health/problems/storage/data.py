@@ -192,15 +192,27 @@ def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
     else:
         subcode, cause = "possible-loss", f"{old_disks} might have had their only copies"
         impact = f"Some writes to {counted(possible, 'partition')} might be lost"
-    steps = [
-        f"look for {old_disks}",
-        "if you find that data, stop all nodes",  # A running peer would reject an old disk as outdated.
-        "once all nodes are stopped, restart them with that data, which discards the writes on the replacement",
-        f"to give up the earlier writes instead, run {accept_loss_command(assessment)}",
-    ]
+    steps = _steps_after_loss(assessment, old_disks)
     yield diagnosed_finding(
         "data-lost", impact, cause, nodes=names, subcode=subcode, short_step=steps[0]
     ).with_steps(steps)
+
+
+def _steps_after_loss(assessment: Assessment, old_disks: str) -> list[str]:
+    accept = accept_loss_command(assessment)
+    if assessment.architecture == "failover":
+        # A node with an old disk could become master, and discard every write since its failure.
+        return [
+            "start any node that is down",
+            "have the clients repeat their writes from just before the failover",
+            f"to clear this alert, run {accept}",
+        ]
+    return [
+        f"look for {old_disks}",
+        "if you find that data, stop all nodes",  # A running peer would reject an old disk as outdated.
+        "once all nodes are stopped, restart them with that data, which discards the writes on the replacement",
+        f"to give up the earlier writes instead, run {accept}",
+    ]
 
 
 def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
