@@ -15,6 +15,7 @@ from cluster.config import DEMO
 from cluster.facts.node import SnapshotTaken
 from cluster.values.link_evidence import GAP_US
 from cluster.values.members import MemberState, NodeId
+from cluster.values.protection import ProtectionState
 from cluster.values.snapshot import DiskUsage, RecentOperations, RoomCode
 
 OVERDUE_US: Final = DEMO.data.operation_timeout_us
@@ -29,6 +30,7 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
     """Return whether the node has each problem. Alert rules select these codes, so they never change."""
     losses = {report.state for report in state.lost_partitions or ()}
     voting, rooms = state.voting, state.room_code or RoomCode()
+    protection = state.protection or ProtectionState()
     unproven = [state.name] if state.unproven else []
     claims = (member.claim for member in state.members if not member.claim.is_forcibly_removed)
     departed = {claim.name for claim in claims if claim.state is MemberState.LEFT}
@@ -61,6 +63,8 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
         "room-diverged": bool(rooms.diverged_count),
         "room-quarantined": bool(rooms.quarantined_count),
         "room-lacks-majority": bool(rooms.blocked_count),
+        "token-file": protection.token_file_problem is not None,
+        "secret-file": protection.has_bad_secret_file,
         # Only a comparison of both ends can tell a firewall from a stall or from packet loss.
         "partial-link": bool(state.path_problems),
         "peer-restarts": bool(state.repeated_restarts),

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from cluster.observe.health.problems import (
+    access_control,
     clients,
     evidence,
     external,
@@ -52,6 +53,7 @@ from cluster.values.observer.findings import Finding
 
 _MODULES: Final = (
     absent_nodes,
+    access_control,
     agreement,
     certificates,
     clients,
@@ -226,6 +228,7 @@ ORDER: Final = (
     "views-differ/rooms-file-differs",
     "views-differ/members-differ",
     "views-differ/rings-differ",
+    "access-control",
     "nobody-reports",
     "nobody-reports/no-reports",
     "nobody-reports/none-running",

@@ -26,6 +26,7 @@ from cluster.runtime.http_api.http import (
     submit_to_node,
 )
 from cluster.values.members import MemberState, NodeId
+from cluster.values.protection import PROTECTIONS
 from cluster.values.request_errors import RequestService
 from cluster.values.snapshot import DurationBuckets, RoomState, bucket_midpoint_us
 
@@ -232,6 +233,9 @@ class NodeMetrics:
         problems = problems_by_code(state)
         yield _gauge("problem", "1 while this node reports the problem.", problems, "code")
         yield _gauge("disk_refusing", "1 while the disk rejects writes.", problems["disk-error"])
+        if protection := state.protection:
+            enforced = {str(kind): kind in protection.enforced for kind in PROTECTIONS}
+            yield _gauge("protection", "1 if the node enforces the protection.", enforced, "kind")
         if usage := state.disk_usage:
             yield _gauge("disk_data_bytes", "Size of the node's data file.", usage.data_bytes)
             yield _gauge("disk_free_bytes", "Free space on the node's disk.", usage.free_bytes)

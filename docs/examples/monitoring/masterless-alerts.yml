@@ -62,8 +62,15 @@ groups:
         annotations:
           summary: A disk hangs
           action: Check the disk, then restart the host
+      - alert: MasterlessNodeUnprotected
+        expr: masterless_protection == 0 and on (job, kind) masterless_protection == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A node lacks a protection of its peers ({{$labels.kind}})
+          action: Restart it with the credentials of the other nodes
       - alert: MasterlessNodeProblem
-        expr: masterless_problem{code=~"disk-low|seed|founder.*|old-version|ring-.*|room-.*|partial-link|peer-restarts"} == 1
+        expr: masterless_problem{code=~"disk-low|seed|founder.*|old-version|ring-.*|room-.*|partial-link|peer-restarts|token-file|secret-file"} == 1
         for: 2m
         labels: {severity: warning}
         annotations:

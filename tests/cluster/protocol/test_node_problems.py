@@ -18,6 +18,7 @@ from cluster.observe.view.model import ClusterView
 from cluster.protocol.inputs import AcceptLossCommand, LeaveCommand
 from cluster.protocol.node_problems import OVERDUE_US, knows_of_alarm, problems_by_code
 from cluster.values.members import Address, NodeId
+from cluster.values.protection import ProtectionState, TokenFileProblem
 from cluster.values.snapshot import (
     DiskUsage,
     LostPartitions,
@@ -57,6 +58,8 @@ REPORTS = {
     "room-diverged": {"room_code": RoomCode(diverged=("r",), diverged_count=1)},
     "room-quarantined": {"room_code": RoomCode(quarantined_count=1)},
     "room-lacks-majority": {"room_code": RoomCode(blocked=("r",), blocked_count=1)},
+    "token-file": {"protection": ProtectionState(token_file_problem=TokenFileProblem("no-token"))},
+    "secret-file": {"protection": ProtectionState(has_bad_secret_file=True)},
     "partial-link": {"path_problems": (PathProblem(N2, "tcp-blocked", 120 * SECOND, 99),)},
     "peer-restarts": {"repeated_restarts": (RepeatedRestarts(N2, 3, 60 * SECOND),)},
 }

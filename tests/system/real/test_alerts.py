@@ -121,6 +121,19 @@ def test_unchanged_rules_fire_for_lasting_problems_and_end_with_them(tmp_path: P
     run_rule_tests(tests, tmp_path)
 
 
+def test_only_the_node_that_lacks_a_protection_of_its_peer_is_unprotected(tmp_path: Path) -> None:
+    values = {("n1", "tokens"): 1, ("n2", "tokens"): 0, ("n1", "tls"): 0, ("n2", "tls"): 0}
+    series = [
+        {"series": f'masterless_protection{{instance="{node}",kind="{kind}"}}', "values": f"{n}x40"}
+        for (node, kind), n in values.items()
+    ]
+    firing = 'group by (instance, kind) (ALERTS{alertname="MasterlessNodeUnprotected"})'
+    named = [{"labels": '{instance="n2",kind="tokens"}', "value": 1}]
+    checks = [{"expr": firing, "eval_time": "5m", "exp_samples": named}]
+    test = {"interval": "15s", "input_series": series, "promql_expr_test": checks}
+    run_rule_tests([test], tmp_path)
+
+
 def test_only_the_node_that_several_peers_keep_losing_is_unstable(tmp_path: Path) -> None:
     lasting, brief, rare = "_x4 3+1x20 stale", "_x4 3x6 stale", "_x4 2x20 stale"
     lapses = {
