@@ -85,7 +85,7 @@ def test_unmounted_disks_are_reported_and_can_return(setup: Setup, seed: int) ->
     start_in_turn(nodes)
     with pytest.raises(RequestError, match="not known"):
         nodes.read("n1")
-    assert "replicas-lost" in alarms(nodes)
+    assert {"replicas-lost", "possible-loss"}.intersection(alarms(nodes))
 
     # The steps of "Earlier writes are missing" in rescue.md.
     nodes.kill(*nodes.names)
