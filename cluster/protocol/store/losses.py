@@ -133,8 +133,11 @@ class Losses:
         elif awaited and present + forgotten + len(awaited) >= loss.needed:
             state = "unreachable"
         holders = _sorted_names(name for name, _ in loss.outstanding)
-        # A holder that is back has refilled the partition, even if the loss needs further holders.
-        started_empty = False if present and state != "returning" else loss.started_empty
+        started_empty = loss.started_empty
+        if started_empty and present and state != "returning":
+            # Fewer than N missing holders can't have had every replica.
+            is_refilled = len(loss.holders) - present < self._placement.ring.replicas
+            started_empty = False if is_refilled else None
         return LostPartitions((), state, holders, _sorted_names(awaited), started_empty)
 
     # --- creating and merging records ---------------------------------------------------------

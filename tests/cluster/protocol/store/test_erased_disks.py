@@ -101,6 +101,18 @@ def test_loss_beside_one_erased_disk_ends_with_the_other_holder(remedy):
     assert not unknown_partitions(world)
 
 
+def test_key_is_not_denied_between_a_removal_and_the_record_of_the_loss():
+    world, (erased, _) = stopped_with_only_copies(3)
+    (survivor,) = world.live()
+    world.rejoin(erased, wipe=True)
+    world.until(lambda: len(survivor.placement.ring.members) == 2, 30)
+    for key in KEYS:
+        assert isinstance(world.call(survivor.name, GetRequest(key)), Refusal)
+    coverage = world.call(survivor.name, KeyCoverageQuery())
+    assert isinstance(coverage, KeyCoverage)
+    assert coverage.replicas == 3
+
+
 def test_disks_that_are_replaced_in_turn_after_two_removals_record_nothing():
     world, pair = stopped_with_only_copies(5)
     world.settle()

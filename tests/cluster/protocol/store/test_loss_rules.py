@@ -98,6 +98,15 @@ def test_only_a_holder_with_the_same_disk_can_return_the_data(needed, disk, stat
     assert states(node) == [state]
 
 
+@pytest.mark.parametrize(("returned", "is_certain"), [((), True), (((C, 0),), False)])
+def test_loss_is_certain_only_if_no_holder_has_returned(returned, is_certain):
+    node = aware_of(replace(LOSS, needed=2, returned=returned, started_empty=True))
+    for name in (C, D, E):
+        node.mark(name, ALIVE, disk=5)
+    (row,) = node.core.transfers.losses.status_rows()
+    assert (row.state, row.is_certain, row.might_be_empty) == ("lost", is_certain, is_certain)
+
+
 def test_closed_loss_is_announced_and_saved_and_cannot_be_reopened_by_a_peer():
     node = aware_of(LOSS)
     node.fire("losses")
