@@ -43,8 +43,8 @@ def follow_the_advice(nodes: Nodes, options: tuple[str, ...]) -> None:
 def test_new_node_exits_beside_an_old_cluster(options, name, tmp_path, capfd) -> None:
     with nodes_in(tmp_path) as nodes:
         start_with_keys(nodes, source(OLD_RELEASE, tmp_path / "release"), options)
-        for command in ("status", "inspect"):
-            masterless(command, nodes.node("n1").http, status=1)
+        for command, status in (("status", 3), ("inspect", 1)):
+            masterless(command, nodes.node("n1").http, status=status)
         if name in NAMES:
             nodes.kill(name)
         nodes.start(name, ROOT, *options)

@@ -17,8 +17,8 @@ ADDRESS = "127.0.0.1:7500"
 def parse(line: str) -> dict[str, object]:
     words = line.split()
     values = vars(masterless.parser(words, "masterless").parse_args(words))
-    del values["run"]  # Each parser creates its own function.
-    return values
+    # Each parser creates its own functions.
+    return {name: value for name, value in values.items() if name not in ("run", "error_status")}
 
 
 def command_names() -> list[str]:

@@ -150,10 +150,7 @@ class DemoScript:
                 await target.demo.workload.pause()
                 audit = await target.demo.check_lost_writes()
         except TimeoutError:
-            self.doubts.append(
-                f"the audit did not finish within {TIMEOUT_S} s, so it is unknown whether writes "
-                "were lost"
-            )
+            self._note_unread_writes(target, f"the audit did not finish within {TIMEOUT_S} s")
             return
         self.audit_text = str(audit)
         if not audit.unreadable_keys:
@@ -166,7 +163,14 @@ class DemoScript:
         elif audit.missing:
             self.errors.append(problem)
         else:
-            self.doubts.append(problem)
+            self._note_unread_writes(target, problem)
+
+    def _note_unread_writes(self, target: ScriptTarget, problem: str) -> None:
+        """Record that reads failed. They also fail in a lost partition, which the nodes report."""
+        if assess(target.view(), clock.now()).lost_partitions:
+            self.errors.append(f"{problem}, and the nodes report lost partitions")
+        else:
+            self.doubts.append(f"{problem}, so it is unknown whether writes were lost")
 
     async def _sleep_until(self, at_s: float) -> None:
         await asyncio.sleep(self._began_s + at_s - asyncio.get_running_loop().time())
