@@ -285,6 +285,11 @@ def test_recover_a_forgotten_majority_that_has_exited(nodes: Deployment) -> None
 def test_replace_each_disk(nodes: Deployment) -> None:
     for name in nodes.names:
         nodes.wait()
+        if nodes.setup.architecture == "failover":  # The manual first makes a master a follower.
+            nodes.stop(name)
+            nodes.sleep(5)
+            nodes.start(name)
+            nodes.wait(name)
         nodes.kill(name)
         nodes.wipe(name)
         nodes.start(name)
