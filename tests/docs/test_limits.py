@@ -165,6 +165,7 @@ INTERNAL = {
     "listing.PARTITIONS_MAX",
     "listing.SCANS_MAX",
     "losses.CLOSED_PER_PARTITION_MAX",
+    "master_history.TERMS_MAX",
     "merkle.FINGERPRINTS_MAX",
     "merkle.HOT_MAX",
     "operations.LATENCIES_MAX",

@@ -62,7 +62,8 @@ def test_wiped_failover_master_copies_the_data_of_a_follower(isolated_s: int) ->
     cluster.wait(5)
     assert cluster.masters() == ["n2"]
     assert all(b"k" in cluster.copies(name) for name in FOUNDERS)
-    assert not cluster.node("n1").transfers.losses.records
+    (row,) = cluster.node("n1").transfers.losses.status_rows()
+    assert row.holders == ("n1",), "the old disk might have had further writes"
 
 
 def test_wiped_failover_node_that_has_to_take_over_reports_the_loss() -> None:
