@@ -73,6 +73,7 @@ class Laptop:
         )
         rig.run(["sh", "-ec", "\n".join(script)])
         self.environment = {"PATH": os.environ["PATH"], "HOME": str(HOME), "LANG": "C.UTF-8"}
+        self.environment["TMPDIR"] = str(WORK)  # A killed command leaves its socket there.
 
     def command(self, *words: str | Path) -> Command:
         """Wrap a command so that it runs in the client's network namespace, where the nodes' host

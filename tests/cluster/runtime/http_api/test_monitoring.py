@@ -18,6 +18,7 @@ from cluster.protocol.inputs import ForgetCommand, ProcessMeasured, RequestRefus
 from cluster.protocol.messages import GetRequest, PutRequest
 from cluster.values.link_evidence import GAP_US
 from cluster.values.members import MemberState, NodeId
+from cluster.values.protection import ProtectionState
 from cluster.values.snapshot import DiskUsage
 from tests.cluster.runtime.http_api.fake_node import FakeNode, exchange, http, parse, window
 from tests.support.example_files import read_example
@@ -98,7 +99,10 @@ async def test_request_errors_are_exported_by_service_and_class() -> None:
 @pytest.mark.slow
 async def test_manual_lists_exactly_the_exported_metrics() -> None:
     world, node = watched()
-    world.give(world.hosts[N1], ProcessMeasured(0, 0, disk_usage=DiskUsage(1, 1)))
+    world.give(
+        world.hosts[N1],
+        ProcessMeasured(0, 0, disk_usage=DiskUsage(1, 1), protection=ProtectionState()),
+    )
     async with window(node) as address:
         body = parse(await exchange(address, http("GET", "/metrics")))[2].decode()
     exported = set(re.findall(r"^# TYPE (masterless_\w+)", body, re.MULTILINE))
