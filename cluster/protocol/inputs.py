@@ -204,7 +204,6 @@ class AcceptLossCommand(Struct, frozen=True):
     """The partitions whose recorded losses to accept, or None for all. Other kinds of loss, such as
     discarded writes, are always accepted.
     """
-    """The partitions whose empty start is accepted, or None for all of them."""
 
 
 class TransferCommand(Struct, frozen=True):
