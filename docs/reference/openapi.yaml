@@ -1555,6 +1555,12 @@ components:
         may_still_land:
           type: boolean
           description: For `quorum not reached` and `not stored`, whether the request might still take effect.
+        out_of_reach:
+          type: array
+          items:
+            type: string
+          description: For `no such room`, the unreachable nodes on which the room might be open. The field is absent
+            if there are none.
       required:
       - error
       - detail
@@ -2277,7 +2283,8 @@ x-error-codes:
   no such flow: No pipeline with this name is running.
   no such member: A stage of the pipeline names a node that is not a member of the cluster.
   no such path: The API has no route with this path.
-  no such room: The room has not been opened, or has been closed.
+  no such room: The room has not been opened, or has been closed. If `out_of_reach` lists nodes, the room might
+    be open on them.
   no such topic: The topic name is invalid.
   no such transfer: The node has no transfer of this partition to cancel or resume.
   no token: The access token is missing or invalid.

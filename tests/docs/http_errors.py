@@ -58,7 +58,7 @@ ERRORS: dict[str, tuple[int, str]] = {
     "no such flow": (404, "No pipeline with this name is running."),
     "no such member": (404, "A stage of the pipeline names a node that is not a member of the cluster."),
     "no such path": (404, "The API has no route with this path."),
-    "no such room": (404, "The room has not been opened, or has been closed."),
+    "no such room": (404, "The room has not been opened, or has been closed. If `out_of_reach` lists nodes, the room might be open on them."),
     "no such topic": (400, "The topic name is invalid."),
     "no such transfer": (409, "The node has no transfer of this partition to cancel or resume."),
     "no token": (401, "The access token is missing or invalid."),

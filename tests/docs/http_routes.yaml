@@ -256,6 +256,7 @@ schemas:
     error: [string, The stable error code.]
     detail: [string, A message for people. The wording can change between releases.]
     may_still_land: ["boolean?", "For `quorum not reached` and `not stored`, whether the request might still take effect."]
+    out_of_reach: ["[string]?", "For `no such room`, the unreachable nodes on which the room might be open. The field is absent if there are none."]
   WriteResult:
     outcome: [string, "The outcome, which is `ok` for a successful write."]
     replicas: ["[string]", The nodes that have stored the write on disk.]

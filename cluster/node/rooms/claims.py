@@ -196,7 +196,7 @@ class RoomAcquirer:
         elif is_proven and response.out_of_reach:
             names = ", ".join(response.out_of_reach)
             reason = f"no reachable node knows room {claim.name}, but it might be open on {names}"
-            self._reject_as_missing(claim, reason[:256])
+            self._reject_as_missing(claim, reason[:256], response.out_of_reach)
         elif is_proven or self._have_enough_owners_responded(claim, response):
             self._merge_and_take_ownership(claim, response.versions)
         else:
@@ -228,13 +228,17 @@ class RoomAcquirer:
         config, owners = self._out.config, self._runner.homes.replica_count(claim.name)
         return response.primaries > owners - min(config.data.write_quorum, owners)
 
-    def _reject_as_missing(self, claim: RoomAcquisition, reason: str) -> None:
+    def _reject_as_missing(
+        self, claim: RoomAcquisition, reason: str, out_of_reach: tuple[NodeId, ...] = ()
+    ) -> None:
         """Reject the messages that preceded the read. Later messages need another read, because
         another node might have opened the room in the meantime.
         """
         later = tuple(message for message in claim.queue if message.at > claim.read_at)
         claim.queue = deque(message for message in claim.queue if message.at <= claim.read_at)
-        self.attempts.abandon(claim, Refusal(404, "no such room", reason))
+        self.attempts.abandon(
+            claim, Refusal(404, "no such room", reason, out_of_reach=out_of_reach)
+        )
         if later:
             self.acquire(claim.name, claim.reason, messages=later, highest_token=claim.token_floor)
 

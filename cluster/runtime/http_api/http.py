@@ -112,18 +112,27 @@ class HttpError(Exception):
     """An error that the server returns to the client as a JSON response with an HTTP status."""
 
     def __init__(
-        self, status: int, error: str, detail: str, headers: dict[str, str] | None = None
+        self,
+        status: int,
+        error: str,
+        detail: str,
+        headers: dict[str, str] | None = None,
+        *,
+        out_of_reach: tuple[str, ...] = (),
     ) -> None:
         super().__init__(f"{error}: {detail}")
         self.status = status
         self.error = error
         self.detail = detail
         self.headers = headers or {}
+        self.out_of_reach = out_of_reach
 
     def to_response(self, **more: object) -> HttpResponse:
         body = {"error": self.error, "detail": self.detail, **more}
         if self.error == NOT_STORED:
             body["may_still_land"] = True
+        if self.out_of_reach:
+            body["out_of_reach"] = self.out_of_reach
         return HttpResponse(self.status, msgspec.json.encode(body), headers=self.headers)
 
 
@@ -269,7 +278,9 @@ async def submit_to_node(
     response = await node.request(request)
     if isinstance(response, Refusal):
         error_type = CountedError if isinstance(request, DataRequest | RoomRequest) else HttpError
-        raise error_type(response.status, response.error, response.detail)
+        raise error_type(
+            response.status, response.error, response.detail, out_of_reach=response.out_of_reach
+        )
     assert isinstance(response, response_type), (
         f"unexpected response type for {type(request).__name__}"
     )

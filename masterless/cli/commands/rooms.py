@@ -60,7 +60,8 @@ printed on standard output, and the name of the room's node on standard error.
 The exit status is 1 if the message had no effect, because the room is not open,
 is unreachable, crashed while handling the message, or is stopped. It is 2 if the
 room rejects the message as invalid, 3 if no node responds, and 4 if the message
-might have been processed.
+might have been processed, or if the room wasn't found but unreachable nodes
+might have it.
 """
 
 SCORES: Final = '{"scores": {}}'
@@ -169,6 +170,7 @@ def room_command(args: argparse.Namespace) -> ExitStatus:
     """
     from cluster.client.errors import RequestError
     from cluster.client.results import ROOM_TOKEN_HEADER
+    from cluster.util.input_limits import parse_json
     from masterless.cli.text.rooms import RoomReply, format_reply_outcome, reply_json, states_text
 
     act, message = _parse_action_and_message(args)
@@ -176,13 +178,18 @@ def room_command(args: argparse.Namespace) -> ExitStatus:
         try:
             result = _send_room_request(client, args, act, message)
         except RequestError as error:
+            reason = f"{error.code}: {error.detail}"
+            if error.code == "not known":
+                raise CommandError(reason, EXIT_UNVERIFIED, "rejected") from None
             if error.response is None or error.status not in CLOSED or error.kind == "protocol":
                 raise
             if args.json:
                 print_result(
                     reply_json(RoomReply(args.name, act, error.status, "", "", error.response.body))
                 )
-            raise CommandError(f"{error.code}: {error.detail}", EXIT_FAILURE, "rejected") from None
+            might_be_open = parse_json(error.response.body).get("out_of_reach")
+            exit_status = EXIT_UNVERIFIED if might_be_open else EXIT_FAILURE
+            raise CommandError(reason, exit_status, "rejected") from None
     status, _, body = result.response
     token = result.response.header(ROOM_TOKEN_HEADER)
     report = RoomReply(args.name, act, status, result.node, token, body)

@@ -48,6 +48,19 @@ def test_get_never_calls_a_key_missing_that_is_behind_a_split(cluster: Simulatio
     assert {kv("get", key) for key in keys} == {3, 4}
 
 
+def test_room_is_never_called_closed_while_it_is_behind_a_split(cluster: Simulation) -> None:
+    def call(name: str) -> int:
+        return masterless.main(["room", "127.0.0.1:1", name])
+
+    assert call("friday") == 1
+    cluster.split("n4", "n5")
+    cluster.run(3)
+    names = [f"room{number}" for number in range(12)]
+    for name in names:
+        cluster.client("n4").open_room(name)
+    assert {call(name) for name in names} == {4}
+
+
 def test_write_that_might_be_applied_differs_from_a_rejected_write(cluster: Simulation) -> None:
     cluster.split("n1")
     assert kv("put", "cart", "milk", "--no-replace") == 4
