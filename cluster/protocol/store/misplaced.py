@@ -121,8 +121,11 @@ class MisplacedCopies:
         self._last_compared[owner] = partition
 
     def has_nothing_for(self, partition: int, owner: NodeId) -> bool:
-        """Return whether this node stores no data of a partition that `owner` might lack."""
-        return not self._records.keys(partition) or self._owner_has_data(partition, owner)
+        """Return whether this node stores no data of a partition that `owner` might lack. Corrupt
+        records don't count, because no owner can confirm them.
+        """
+        is_empty = not self._records.scan(partition, b"", 1)
+        return is_empty or self._owner_has_data(partition, owner)
 
     def _is_deletion_confirmed(self, partition: int) -> bool:
         """Return whether a copy is being deleted, and hasn't received a write since that began."""

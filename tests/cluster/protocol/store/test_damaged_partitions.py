@@ -20,7 +20,7 @@ from cluster.protocol.messages import (
 from cluster.protocol.store.ring import partition_of
 from cluster.values.members import NodeId
 from tests.cluster.protocol.store.loss_trials import PARTITIONS, WrittenWorld
-from tests.support.scripted import KEY, OLD, B, C, ScriptedNode
+from tests.support.scripted import KEY, OLD, B, C, D, ScriptedNode
 
 
 def with_corrupt_record() -> ScriptedNode:
@@ -60,6 +60,15 @@ def test_partition_stays_incomplete_after_a_repair_and_a_restart_until_it_is_fet
     node.fire("remember")
     node.restart()
     assert not node.core.transfers.receiving
+
+
+def test_former_owner_with_only_corrupt_records_has_no_data_to_return():
+    node = ScriptedNode(D)
+    node.store(OLD)
+    assert not node.core.transfers.losses.owner_has_data(0, B, 0)
+    assert node.disk.try_corrupt_record(0, KEY)
+    node.restart()
+    assert node.core.transfers.losses.owner_has_data(0, B, 0)
 
 
 def test_second_corruption_restarts_the_transfer():
