@@ -3,8 +3,9 @@
     python -m tests.system.search majority --cpu 300
 
 The searches `majority`, `masterless` and `failover` use the keys of those architectures, and `rooms`
-uses rooms under every architecture that has them. `drains` is the part of `masterless` that concentrates
-on drains and transfers.
+uses rooms under every architecture that has them. Two parts of `masterless` can also be searched alone.
+`drains` concentrates on drains and transfers. `disks` erases, corrupts and rolls back more disks than the
+guarantees allow, and checks that a loss is reported.
 
 A seed determines one small *history*: a few nodes and keys, short timers, and a few kinds of fault.
 The faults begin and end at rare steps of the protocol, which faults at random times seldom hit.
@@ -28,6 +29,6 @@ fix a scripted test.
 When you add a premise to a safety argument, add its rule to a file named `*_rules.py`, and add a bug
 that breaks the rule to `planted.toml`.
 
-The search omits mixed versions, other quorums than the defaults, restores without `--restored`, the
-delivery of topics, and pipelines.
+The search omits mixed versions, other quorums than the defaults, restores of a whole cluster, the delivery
+of topics, and pipelines. It has no clients for the keys of `single` and `primary`.
 """

@@ -17,7 +17,13 @@ from cluster.protocol.effects import (
     Reply,
     Send,
 )
-from cluster.protocol.inputs import PersistRefused, RequestId, RequestReceived
+from cluster.protocol.inputs import (
+    DrainCommand,
+    PersistRefused,
+    Request,
+    RequestId,
+    RequestReceived,
+)
 from cluster.protocol.messages import Refusal, RoomRequest, RoomWatch
 from cluster.protocol.store.operations import DataRequest
 from cluster.protocol.store.ring import partition_of
@@ -61,7 +67,7 @@ class History:
         self.invariants: list[Invariant] = []
         self._ignored = ignored
         self.world.on_effect[Halt].append(self._check_exit)
-        self._commands: set[RequestId] = set()
+        self._commands: dict[RequestId, Request] = {}
         """The requests that concern neither a key nor a room."""
         self.world.on_input[RequestReceived].append(self._on_request)
         self.world.on_effect[Reply].append(self._check_rejected_command)
@@ -152,7 +158,7 @@ class History:
 
     def _on_request(self, _step: Step, event: RequestReceived) -> None:
         if not isinstance(event.request, DataRequest | RoomRequest):
-            self._commands.add(event.id)
+            self._commands[event.id] = event.request
 
     def _check_rejected_command(self, step: Step, reply: Reply) -> None:
         """Check that a node gives a definite error for a command before it has done anything else."""
@@ -161,8 +167,11 @@ class History:
             return
         is_immediate = type(step.cause) is RequestReceived and step.cause.id == reply.id
         has_effects = any(map(_applies_command, step.effects))
+        is_applied = has_effects or not is_immediate
+        if self._commands[reply.id] == DrainCommand(False):  # A node first asks the owners.
+            is_applied = step.host.node.drain.progress() is None and is_applied
         self.require(
-            refusal.error in (NOT_STORED, "undone") or (is_immediate and not has_effects),
+            refusal.error in (NOT_STORED, "undone") or not is_applied,
             "rejected-command-applied",
             f"{step.name} rejects a command that it has begun to apply: {refusal}",
         )

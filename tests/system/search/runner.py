@@ -9,6 +9,7 @@ from cluster.sim.cluster import NotReachedError
 from tests.system.search.failover.history import create_failover_history
 from tests.system.search.history import Finding, History
 from tests.system.search.majority.history import MajorityHistory
+from tests.system.search.masterless.disk_faults import DiskOperator
 from tests.system.search.masterless.drains import DrainOperator
 from tests.system.search.masterless.history import MasterlessHistory
 from tests.system.search.nemesis import Plan
@@ -22,7 +23,10 @@ ARCHITECTURES = {
     "masterless": MasterlessHistory,
     "rooms": RoomHistory,
 }
-FOCUSES = {"drains": partial(MasterlessHistory, operator=DrainOperator)}
+FOCUSES = {
+    "disks": partial(MasterlessHistory, operator=DiskOperator),
+    "drains": partial(MasterlessHistory, operator=DrainOperator),
+}
 """The searches of `masterless` that concentrate on some faults."""
 SUBJECTS = ARCHITECTURES | FOCUSES
 SHRINK_STEPS_MAX = 100_000

@@ -24,12 +24,14 @@ class DeletingClients(MixedWorkloadClients):
         rng = self._rng = world.random.stream("clients")
         self._grace_us = world.config.reap.tombstone_grace_us
         self._period_us = options.duration_us // rng.choice((6, 15))
+        self.on_start: Callable[[], None] = lambda: None
         if rng.random() < 0.25:
             self.public_client = PublicClient(self, world.config).run
 
     def start(self) -> None:
         super().start()
         self._create_key(0)
+        self.on_start()
 
     def request(self, _node: str, rng: Random) -> None:
         """Run one random operation."""
@@ -38,6 +40,9 @@ class DeletingClients(MixedWorkloadClients):
     def write_new_key(self, rng: Random) -> None:
         """Write a key that no client changes again, so that no later write hides its loss."""
         self._write(SINGLE_USE, f"k{len(self.history.changes)}", rng, None)
+
+    def read_missing_key(self, rng: Random) -> None:
+        self._read_unless_stopped(f"missing{rng.randrange(9)}", rng, lambda _op: None)
 
     def _schedule_next(self, client_id: int, rng: Random) -> None:
         if client_id != SINGLE_USE:

@@ -75,6 +75,8 @@ class DrainOperator(Operator):
                 return
             for name in names:
                 world.at(ends_at, self._inject_now(self._episode("stop", name)).end)
+            for time in range(world.now, ends_at, 6 * POLL_US):
+                world.at(time, partial(self.read_missing_key, Random(rng.getrandbits(32))))
             are_down_at_undo = rng.random() < 0.3
             for name in [name for name in self.expected if name not in names]:
                 if are_down_at_undo:

@@ -24,21 +24,25 @@ from cluster.sim.invariants.responses import ResponseInvariant
 from cluster.sim.options import SimOptions, options_from_seed
 from tests.system.search.key_history import KeyHistory, ListCheck
 from tests.system.search.masterless.clients import DeletingClients
+from tests.system.search.masterless.copy_rules import CopyRules
+from tests.system.search.masterless.disk_faults import DiskOperator
 from tests.system.search.masterless.disks import DiskChecks
 from tests.system.search.masterless.drain_rules import DrainRules
 from tests.system.search.masterless.drains import DrainOperator
+from tests.system.search.masterless.loss_rules import LossRules
 from tests.system.search.masterless.member_rules import MemberRules
 from tests.system.search.masterless.operator import Operator
 from tests.system.search.masterless.reaping_rules import ReapingRules, has_agreed_to_reap
 from tests.system.search.masterless.replica_rules import ReplicaRules
 from tests.system.search.masterless.transfer_rules import TransferRules
+from tests.system.search.masterless.update_rules import UpdateRules
 from tests.system.search.nemesis import Nemesis, Plan
 from tests.system.search.status import is_other_cluster_reported
 from tests.system.search.steps import Step
 
 UNIT_US = 400 * MS
 DURATION_US = 6 * SECOND
-OPERATOR_WEIGHTS = {Operator: 6, DrainOperator: 1}
+OPERATOR_WEIGHTS = {Operator: 6, DrainOperator: 1, DiskOperator: 2}
 UNCONDITIONAL_INVARIANTS = (QueueLimitInvariant, FactConsistencyInvariant, UniqueDotInvariant)
 """The invariants that hold however much data the operator has destroyed."""
 
@@ -79,16 +83,23 @@ class MasterlessHistory(KeyHistory):
         nodes = self.faults.expected
         self.clients = DeletingClients(self.world, options, nodes)
         self.faults.write_new_key = self.clients.write_new_key
+        self.faults.read_missing_key = self.clients.read_missing_key
         omitted = (IncidentInvariant, ResponseInvariant)
         self.add_invariants((_Responses, *(each for each in INVARIANTS if each not in omitted)))
         self.has_guarantees = True
         """Whether the faults so far permit no loss of an acknowledged write."""
+        self.is_silence_allowed = False
+        """Whether the faults so far permit such a loss without a report."""
         self.disks = DiskChecks(self)
         self.transfers = TransferRules(self)
         ReplicaRules(self)
         ReapingRules(self)
         MemberRules(self)
         DrainRules(self)
+        self._losses = LossRules(self)
+        self._updates = UpdateRules(self)
+        self.faults.on_backup += [self.transfers.on_backup, CopyRules(self).on_backup]
+        self.clients.on_start = self._updates.start
         self.world.on_effect[Reply].append(self._on_reply)
         probes = {self.clients.request: 0.1, self.list_keys: 0.02}
         self.nemesis = Nemesis(self.world, plan, nodes, self.faults.weights(), probes, UNIT_US)
@@ -98,6 +109,8 @@ class MasterlessHistory(KeyHistory):
 
     def may_exit(self, name: str, kind: HaltKind) -> bool:
         host = self.world.hosts[name]
+        if kind in ("older-copy", "newer-disk") and host.disk in self.faults.older_copies:
+            return True
         if kind == "newer-disk":  # Only `single` keeps the identity of a disk that is still empty.
             is_single = host.node.config.architecture.kind == "single"
             return is_single and not host.disk.partition_key_pairs()
@@ -117,6 +130,10 @@ class MasterlessHistory(KeyHistory):
             self.world
         )
 
+    def check_recovery(self, cluster: SimulatedCluster) -> None:
+        super().check_recovery(cluster)
+        self._losses.check_final_state()
+
     def begin_list(self) -> ListCheck:
         return self.disks.begin_list()
 
@@ -127,8 +144,11 @@ class MasterlessHistory(KeyHistory):
 
     def _on_data_loss(self) -> None:
         lost = {loss.node for loss in self.faults.losses}
-        if len(lost) >= self.options.write_quorum or self._has_drained_only_to(lost):
+        causes = {loss.cause for loss in self.faults.losses}
+        is_exceeded = len(lost) >= self.options.write_quorum or self._has_drained_only_to(lost)
+        if is_exceeded or "rollback" in causes:
             self._end_guarantees()
+            self.is_silence_allowed |= not causes.isdisjoint(("forget", "rollback"))
 
     def _has_drained_only_to(self, names: set[str]) -> bool:
         """Return whether a draining node has a ring with no other members than these."""
@@ -143,6 +163,7 @@ class MasterlessHistory(KeyHistory):
         is_served = isinstance(reply.response, ReadResponse | WriteResponse)
         if is_served and self.has_wrong_options(step):
             self._end_guarantees()
+            self.is_silence_allowed = True
 
     def _end_guarantees(self) -> None:
         """Stop the checks of the data. The cluster must still converge."""

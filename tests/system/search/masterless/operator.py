@@ -36,8 +36,12 @@ class Operator(Faults):
         self.forgotten: set[str] = set()
         """The nodes that any `forget` has named."""
         self.forgotten_disks: set[Disk] = set()
+        self.older_copies: set[Disk] = set()
         self.on_data_loss: Callable[[], None] = lambda: None
         self.write_new_key: Callable[[Random], None] = lambda _rng: None
+        self.read_missing_key: Callable[[Random], None] = lambda _rng: None
+        self.on_backup: list[Callable[[str, Disk], None]] = []
+        """Callbacks that receive a node's name and the copy of its disk."""
 
     def weights(self) -> dict[Fault, float]:
         return {
@@ -72,6 +76,10 @@ class Operator(Faults):
     def _record_data_loss(self, name: str, cause: FaultKind, key: bytes = b"") -> None:
         super()._record_data_loss(name, cause, key)
         self.on_data_loss()
+
+    def _corrupt(self, name: str, partition: int, key: bytes) -> None:
+        if not self._finished and self._world.host(name).disk.try_corrupt_record(partition, key):
+            self._record_data_loss(name, "rot", key)
 
     def mistype_architecture(self, target: Target) -> Injection:
         kind = target.rng.choice(("single", "primary"))

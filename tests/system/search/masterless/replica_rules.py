@@ -14,17 +14,20 @@ from cluster.protocol.messages import (
     GetRequest,
     LeafPush,
     ReadResponse,
+    Refusal,
     ReplicaRead,
     ReplicaValue,
     ReplicaWrite,
     ReplicaWritten,
 )
 from cluster.protocol.records.versions import EMPTY, Versions, was_ever_written
+from cluster.protocol.store.reads import NOT_KNOWN
 from cluster.protocol.store.ring import Ring
 from cluster.sim.disk import Disk
 from cluster.sim.invariants.base import context_covers
 from cluster.values.members import LEFT, MemberState, NodeId
 from cluster.values.replicas import Context
+from tests.system.search.masterless.update_rules import KEY_PREFIX
 from tests.system.search.steps import Step
 
 if TYPE_CHECKING:
@@ -115,7 +118,7 @@ class ReplicaRules:
 
     def _check_causality(self, step: Step, key: bytes, versions: Versions) -> None:
         """Check that a value disappears only if a client has sent a change that had seen it."""
-        if self._log.crdt_updates(key.decode()):
+        if self._log.crdt_updates(key.decode()) or key.startswith(KEY_PREFIX):
             return
         dots, present = self._dots[key], {sibling.value for sibling in versions.siblings}
         for sibling in versions.siblings:
@@ -215,7 +218,11 @@ class ReplicaRules:
 
     def _on_reply(self, step: Step, reply: Reply) -> None:
         read, response = self._reads_by_request.pop(reply.id, None), reply.response
-        if read is None or type(response) is not ReadResponse:
+        if read is None:
+            return
+        if type(response) is Refusal and response.error == NOT_KNOWN:
+            self._check_doubt(step, read)
+        if type(response) is not ReadResponse:
             return
         key = read.key.decode()
         for name, value in read.values.items():
@@ -228,6 +235,26 @@ class ReplicaRules:
         is_ring_stable = self._ring_changes[step.name] == read.ring_changes
         if is_ring_stable and not self._history.has_wrong_options(step):
             self._check_read_quorum(step, read, response)
+
+    def _check_doubt(self, step: Step, read: _Read) -> None:
+        """Check that a loss or W silent members explain why a key might exist. A completely drained
+        member has no write that the owners lack.
+        """
+        node = step.host.node
+        queried = {*read.values, *({step.name} & set(read.ring.members))}
+        silent = [
+            name
+            for name, claim in node.members.claims.items()
+            if name not in queried
+            and not (claim.is_drain_complete or claim.has_left_drained or claim.is_forcibly_removed)
+        ]
+        self._require(
+            len(silent) >= min(self._history.options.write_quorum, node.placement.ring.replicas)
+            or node.transfers.losses.is_lost(self._history.partition(read.key)),
+            "doubt-without-cause",
+            f"{step.name} doesn't know whether {read.key.decode()} exists, although only {silent} "
+            "might have it",
+        )
 
     def _check_read_quorum(self, step: Step, read: _Read, response: ReadResponse) -> None:
         key, partition = read.key.decode(), self._history.partition(read.key)

@@ -18,7 +18,7 @@ from cluster.facts.node import (
 )
 from cluster.node.node import Node
 from cluster.protocol.effects import DiskWrite, DropRecord, Emit, PutMeta
-from cluster.protocol.inputs import Booted, PersistRefused
+from cluster.protocol.inputs import Booted, CorruptionFound, PersistRefused
 from cluster.protocol.messages import Fetch, FetchPage
 from cluster.protocol.records.versions import Versions
 from cluster.sim.disk import Disk
@@ -46,6 +46,8 @@ class _Partition:
     """The sources of the saved progress, while the commit that deletes it is still running."""
     offered: dict[Disk, dict[bytes, Versions]] = field(default_factory=dict)
     """The records that each source had when it sent its first page to this disk."""
+    corrupt_keys: set[bytes] = field(default_factory=set)
+    """The corrupt records of which the node has learned since its last transfer ended."""
 
 
 class TransferRules:
@@ -62,6 +64,7 @@ class TransferRules:
         world.on_effect[PutMeta].append(self._on_meta_written)
         world.on_durable.append(self._on_durable)
         world.on_input[PersistRefused].append(self._on_commit_rejected)
+        world.on_input[CorruptionFound].append(self._on_corruption_found)
         world.on_input[FetchPage].append(self._on_page)
         world.on_send[Fetch].append(self._on_fetch)
         world.on_send[FetchPage].append(self._on_page_sent)
@@ -74,13 +77,27 @@ class TransferRules:
         world.on_effect[DrainEnded].append(self._on_drain)  # An empty node reports no progress.
 
     def is_complete(self, name: str, partition: int) -> bool:
-        """Return whether a node owns a partition and has finished its transfer."""
-        return self._partitions[self._world.hosts[name].disk][partition].is_complete
+        """Return whether a node owns a partition, has finished its transfer, and hasn't read a corrupt
+        record in it since.
+        """
+        disk = self._world.hosts[name].disk
+        return self._partitions[disk][partition].is_complete and partition not in disk.found
 
     def has_asked_live_members(self, step: Step, partition: int) -> bool:
         """Return whether a node's current transfer has received a last page from each live member."""
         sources = self._partitions[step.host.disk][partition].sources
         return sources.keys() >= set(step.host.node.members.peers(ALIVE))
+
+    def count_complete_sources(self, step: Step, partition: int) -> int:
+        """Count the complete replicas that a node's latest transfer has received."""
+        return sum(self._partitions[step.host.disk][partition].sources.values())
+
+    def on_backup(self, name: str, copy: Disk) -> None:
+        for number, partition in self._partitions[self._world.hosts[name].disk].items():
+            sources = partition.sources | partition.saved_sources
+            self._partitions[copy][number] = _Partition(
+                partition.was_ever_complete, sources=sources
+            )
 
     def _on_drain(self, step: Step, _fact: DrainProgressed | DrainEnded) -> None:
         self.drained_processes.add(step.host.node)
@@ -96,6 +113,8 @@ class TransferRules:
         for number in range(self._history.options.partitions):
             partition = self._partitions[disk][number]
             partition.was_ever_complete |= not booted.seeds
+            if not all(disk.is_corrupt(number, key) for key in partition.corrupt_keys):
+                partition.was_ever_complete = False  # No read can find the damage again.
             partition.successors = set()
             partition.sources |= partition.saved_sources
             partition.saved_sources = {}
@@ -105,8 +124,17 @@ class TransferRules:
                 or not partition.is_complete
                 or self._history.has_wrong_options(step),
                 "incomplete-replica-counts",
-                f"{step.name} starts as a complete owner of partition {number}, but never was one",
+                f"{step.name} starts as a complete owner of partition {number}, but never was one, "
+                "or has replaced a corrupt record since",
             )
+
+    def _on_corruption_found(self, step: Step, event: CorruptionFound) -> None:
+        disk = step.host.disk
+        partition = self._partitions[disk][event.partition]
+        partition.is_complete = False
+        partition.successors = set()
+        corrupt = disk.corrupt_partition_key_pairs()
+        partition.corrupt_keys.update(key for number, key in corrupt if number == event.partition)
 
     def _on_ring_changed(self, step: Step, _fact: RingChanged) -> None:
         for number, owners in enumerate(step.host.node.placement.ring.owners):
@@ -134,8 +162,9 @@ class TransferRules:
             f"{step.name} sends a page to {to}, which uses another ring",
         )
         own = self._partitions[disk][page.partition]
+        was_complete = own.is_complete or to in own.successors
         self._require(
-            not page.complete or own.is_complete or to in own.successors,
+            not page.complete or (was_complete and page.partition not in disk.found),
             "incomplete-replica-counts",
             f"{step.name} offers partition {page.partition} to {to} as complete, but it isn't",
         )
@@ -200,6 +229,7 @@ class TransferRules:
     def _on_filled(self, step: Step, fact: PartitionFilled) -> None:
         node, partition = step.host.node, self._partitions[step.host.disk][fact.partition]
         partition.is_complete = partition.was_ever_complete = True
+        partition.corrupt_keys = set()
         ring = node.placement.ring
         needed = max(1, ring.replicas - node.config.data.write_quorum + 1)
         live = set(node.members.peers(ALIVE)) - _revived_after(step, fact)

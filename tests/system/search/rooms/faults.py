@@ -7,6 +7,8 @@ from functools import partial
 from random import Random
 
 from cluster.config import MS
+from cluster.protocol.store.ring import partition_of
+from cluster.values.rooms import room_key
 from tests.system.search.faults import Fault, Injection, Target
 from tests.system.search.masterless.operator import Operator
 from tests.system.search.world import SearchWorld
@@ -20,14 +22,13 @@ class RoomFaults(Operator):
         super().__init__(world, victims, is_reckless=False)
         self.use_rooms: Callable[[str, Random], None] = lambda _node, _rng: None
         """Callback that sends a request to each room through a node."""
-        self.has_corrupted_record = False
 
     def weights(self) -> dict[Fault, float]:
         omitted = [self.mistype_architecture, self.forget_running_nodes]
         if self._world.config.architecture.kind != "masterless":  # A key has only one replica.
-            omitted += [self.forget_lost_nodes, self.replace_disk, self.corrupt_record]
-        shared = {fault: w for fault, w in super().weights().items() if fault not in omitted}
-        return shared | {
+            omitted += [self.forget_lost_nodes, self.replace_disk]
+            omitted += [self.corrupt_record, self.corrupt_latest_change]
+        weights = super().weights() | {
             self.suspend_home: 4,
             self.split_home: 6,
             self.split_clients: 8,
@@ -35,7 +36,9 @@ class RoomFaults(Operator):
             self.crash_home: 2,
             self.drain_home: 4,
             self.fail_other_disks: 3,
+            self.corrupt_latest_change: 6,
         }
+        return {fault: weight for fault, weight in weights.items() if fault not in omitted}
 
     def _at_home(self, target: Target) -> Target:
         """Return the target with a node that runs or starts a room, if there is one."""
@@ -47,9 +50,36 @@ class RoomFaults(Operator):
             return target
         return target._replace(node=target.rng.choice(homes))
 
-    def corrupt_record(self, target: Target) -> Injection:
-        self.has_corrupted_record = True
-        return super().corrupt_record(target)
+    def corrupt_latest_change(self, target: Target) -> Injection | None:
+        """Change the rooms while one replica receives nothing. Then corrupt the record of a second
+        replica, and use the rooms while the third one is down.
+        """
+        world, rng, victim = self._world, target.rng, self._victims[0]
+        nodes = self._running_nodes()
+        rooms = [(name, room) for name in nodes for room in nodes[name].rooms.running_processes]
+        if not rooms or len(nodes) < len(self.expected):
+            return None
+        home, room = rng.choice(rooms)
+        key, ring = room_key(room), nodes[home].placement.ring
+        partition = partition_of(key, ring.partitions)
+        others = [name for name in ring.owners[partition] if name != victim]
+        if len(others) != 2:
+            return None
+        stale, intact = others if others[0] != home else reversed(others)
+        hold = self.hold_input(target._replace(node=stale))
+
+        def corrupt() -> None:
+            self._corrupt(victim, partition, key)
+            for name in self.expected:  # A running room or a hint would restore the record.
+                down_us = LONG_SPLIT_US if name == intact else 50 * MS
+                world.after(down_us, self.crash(target._replace(node=name)).end)
+            world.after(MS, hold.end)
+
+        world.after(0, partial(self.use_rooms, home, Random(rng.getrandbits(32))))
+        world.after(rng.randint(10, 100) * MS, corrupt)
+        used_in_us = rng.randrange(200 * MS, LONG_SPLIT_US)
+        world.after(used_in_us, partial(self.use_rooms, stale, Random(rng.getrandbits(32))))
+        return Injection(f"on {victim}, without {stale} and then {intact}")
 
     def suspend_home(self, target: Target) -> Injection:
         return self.suspend(self._at_home(target))

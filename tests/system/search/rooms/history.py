@@ -59,7 +59,7 @@ class RoomHistory(History):
         self._nodes_missing_quorum: set[str] = set()
         self._missed_quorum_at = 0
         self.world.on_effect[MemberChanged].append(self._on_member_changed)
-        self._has_any_left = self._has_any_drained = self._has_accepted_loss = False
+        self._has_any_left = self._has_any_drained = self.has_accepted_loss = False
         self.world.on_effect[Halt].append(self._on_exit)
         probes = {self.clients.request: 0.3, self._publish: 0.03}
         self.nemesis = Nemesis(self.world, plan, nodes, self.faults.weights(), probes, UNIT_US)
@@ -132,20 +132,20 @@ class RoomHistory(History):
 
     def may_diverge(self, *, is_created_twice: bool) -> bool:
         """Return whether the manual lets a room stop with several states."""
-        if is_created_twice and (self._has_any_drained or self.faults.has_corrupted_record):
+        if is_created_twice and self._has_any_drained:
             return True
         has_broken_merge = self.reports.is_merge_broken and self.clients.kind == UserLedger.name
         return has_broken_merge or self.is_loss_reported()
 
     def is_loss_reported(self) -> bool:
         """Return whether a node reports a partition that started empty, or has done so."""
-        return self._has_accepted_loss or self._has_open_loss()
+        return self.has_accepted_loss or self._has_open_loss()
 
     def try_accept_loss(self) -> bool:
         """Accept a reported loss if it blocks the rooms, as `status` advises."""
         if self.clients.kind != Journal.name or not self._has_open_loss():
             return False
-        self._has_accepted_loss = True
+        self.has_accepted_loss = True
         for name in self.faults.expected:
             self.world.ask(name, AcceptLossCommand(), lambda _response: None)
         return True

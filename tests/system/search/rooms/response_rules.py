@@ -14,7 +14,7 @@ from cluster.protocol.messages import Refusal, RoomResponse
 from cluster.sim.hosts import Host
 from cluster.values.rooms import room_topic
 from tests.system.search.rooms.clients import LedgerOperation
-from tests.system.search.rooms.ledger import entries_of
+from tests.system.search.rooms.ledger import Journal, entries_of, openings_in
 from tests.system.search.steps import Step
 
 if TYPE_CHECKING:
@@ -70,6 +70,7 @@ class ResponseRules:
             return
         if op.keep == "checkpoint":
             self._check_durable(f"the reply to {op.value}", op.value, op.key)
+            self._check_earlier_changes(op, entries)
             is_first_reply = op.value not in self.revealed
             unaware = self._stored.unaware_holders[op.value]
             is_open = len(unaware) >= self._history.write_quorum or not is_first_reply
@@ -82,6 +83,19 @@ class ResponseRules:
             "closed-room-acknowledges",
             f"{response.node} acknowledges {op.value}, although its replicas had stored the close",
         )
+
+    def _check_earlier_changes(self, op: LedgerOperation, entries: frozenset[str]) -> None:
+        """Check that a room without `merge` applies a change to the state with all earlier ones."""
+        if self._clients.kind != Journal.name or self._history.has_accepted_loss:
+            return
+        for earlier in self._clients.operations(op.key, "change"):
+            is_earlier = earlier.outcome == "ok" and earlier.ended < op.invoked
+            if is_earlier and openings_in(earlier.seen) == openings_in(entries):
+                self._require(
+                    earlier.value in entries,
+                    "change-skipped",
+                    f"{op.key} applies {op.value} to a state without the acknowledged {earlier.value}",
+                )
 
     def _check_durable(self, subject: str, entry: str, room: str) -> None:
         holders = self._stored.holders[entry]
@@ -108,7 +122,8 @@ class ResponseRules:
         )
         if refusal.error != "no such room" or self._history.is_loss_reported():
             return
-        if self._history.faults.losses or self._history.was_quorum_unreachable(since=op.invoked):
+        has_lost_disk = any(loss.cause != "rot" for loss in self._history.faults.losses)
+        if has_lost_disk or self._history.was_quorum_unreachable(since=op.invoked):
             return  # As for a key, no reachable node might have the record.
         if self._history.is_quorum_cut_off() or self._stored.may_read_stale_tombstone(op.key):
             return

@@ -1,0 +1,157 @@
+"""The rules for the report of lost data, from "Lost partitions" in docs/reference/guarantees.md."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from cluster.config import MS, SECOND
+from cluster.facts.node import PartitionFilled
+from cluster.protocol.effects import Emit
+from cluster.protocol.messages import ReadResponse, WriteResponse
+from cluster.protocol.records.versions import was_ever_written
+from cluster.sim.clients.keys import KeyOperation
+from cluster.sim.cluster import SimulatedCluster
+from cluster.sim.invariants.base import context_covers
+from cluster.values.losses import DiskIds, Loss
+from tests.system.search.steps import Step
+
+if TYPE_CHECKING:
+    from tests.system.search.masterless.history import MasterlessHistory
+
+POLL_US = 100 * MS
+ENDED_WITHIN_US = 10 * SECOND
+"""Time after the recovery within which a loss must end, if its data has returned."""
+
+
+class LossRules:
+    def __init__(self, history: MasterlessHistory) -> None:
+        self._history, self._require = history, history.require
+        self._world, self._faults = history.world, history.faults
+        self._changes = history.clients.history.changes
+        self._on_owners: list[KeyOperation] = []
+        """The acknowledged writes that W owners have stored, according to every running node."""
+        self._running: dict[int, list[str]] = {}
+        """The nodes that were running at each of those writes, by its number."""
+        self._cluster = SimulatedCluster(self._world, self._faults.expected)
+        self._known: set[tuple[int, DiskIds, int]] = set()
+        """The partition, the holders and the serial number of each loss so far."""
+        self._repaired_count = 0
+        """Number of erased disks and corrupt records that the cluster has repaired."""
+        history.clients.listeners.append(self)
+        self._world.step_watchers.append(self._on_step)
+        self._note_repairs()
+
+    # --- no loss in silence --------------------------------------------------------------------
+
+    def wrote(self, op: KeyOperation, response: WriteResponse) -> None:
+        key, partition = op.key.encode(), self._history.partition(op.key.encode())
+        lost_since = self._faults.lost_since
+        holders = {name for name in response.replicas if not lost_since(name, op.invoked, key)}
+        for host in self._world.hosts.values():
+            if host.node is not None:
+                holders.intersection_update(host.node.placement.ring.owners[partition])
+        if len(holders) >= self._history.options.write_quorum:
+            self._on_owners.append(op)
+            self._running[op.number] = [node.name for node in self._cluster.running_nodes()]
+
+    def _must_be_reported(self, write: KeyOperation) -> bool:
+        """Return whether the manual rules out that a write disappears without a report."""
+        if any(op.kind == "delete" and op.may_have_applied for op in self._changes[write.key]):
+            return False
+        if self._history.has_guarantees:
+            return True
+        is_corrupted = self._faults.corrupted_since(write.invoked, write.key.encode())
+        return not (is_corrupted or self._history.is_silence_allowed or self._is_all_new(write))
+
+    def _is_all_new(self, write: KeyOperation) -> bool:
+        """Return whether every node has lost its disk since a write, so that none need remember it."""
+        lost_since = self._faults.lost_since
+        return all(lost_since(name, write.invoked, b"") for name in self._running[write.number])
+
+    def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
+        if was_ever_written(response.versions) or response.out_of_reach:
+            return
+        for write in self._on_owners:
+            if write.key == op.key and write.ended < op.invoked:
+                self._require(
+                    not self._must_be_reported(write),
+                    "acknowledged-key-denied",
+                    f"{op.node} reports {op.key} as never written, although the owners "
+                    f"{' '.join(write.acked_by)} have acknowledged {write.kind} {write.number}",
+                )
+
+    def check_final_state(self) -> None:
+        for write in filter(self._must_be_reported, self._on_owners):
+            key = write.key.encode()
+            copies = self._history.disks.counted_copies(key).values()
+            if not any(context_covers(copy.context, write.acked_context) for copy in copies):
+                self._check_reported(write)
+        self._world.run_until(lambda: not self._needless_losses(), ENDED_WITHIN_US)
+        self._require(
+            not (needless := self._needless_losses()),
+            "loss-never-ends",
+            f"{needless[:1]} stays open, although its data is back, or fewer than W nodes lost data",
+        )
+
+    def _needless_losses(self) -> list[Loss]:
+        if len({loss.node for loss in self._faults.losses}) < self._history.options.write_quorum:
+            return self._open_losses()
+        in_use = {
+            (node.name, node.members.own_claim.disk) for node in self._cluster.running_nodes()
+        }
+        losses = self._open_losses()
+        return [loss for loss in losses if len(in_use.intersection(loss.holders)) >= loss.needed]
+
+    def _check_reported(self, write: KeyOperation) -> None:
+        partition = self._history.partition(write.key.encode())
+        nodes = self._cluster.running_nodes()
+        unaware = [node.name for node in nodes if not node.transfers.losses.is_lost(partition)]
+        self._require(
+            not unaware,
+            "loss-unreported",
+            f"no disk has the acknowledged {write.kind} {write.number} of {write.key}, but "
+            f"{unaware} have no loss of partition {partition}",
+        )
+
+    # --- no report without a cause -------------------------------------------------------------
+
+    def _note_repairs(self) -> None:
+        """Poll whether the cluster has repaired all damage, which then is no cause of a later loss."""
+        self._world.after(POLL_US, self._note_repairs)
+        if len(self._faults.losses) == self._repaired_count or not self._cluster.has_converged():
+            return
+        is_corrupt = any(host.disk.has_corrupt_records() for host in self._world.hosts.values())
+        if not is_corrupt and not self._open_losses():
+            self._repaired_count = len(self._faults.losses)
+
+    def _on_step(self, step: Step) -> None:
+        for loss in step.host.node.transfers.losses.records:
+            identity = loss.partition, loss.holders, loss.serial
+            if loss.is_open and identity not in self._known:
+                self._known.add(identity)
+                self._check_cause(step, loss)
+
+    def _check_cause(self, step: Step, loss: Loss) -> None:
+        """Check that damage, an unfinished drain or an empty start explains a new loss."""
+        claims = step.host.node.members.claims.values()
+        is_any_draining = any(claim.draining and not claim.is_drain_complete for claim in claims)
+        count_sources = partial(self._history.transfers.count_complete_sources, step)
+        self._require(
+            len(self._faults.losses) > self._repaired_count
+            or is_any_draining
+            or not all(map(count_sources, _filled_in(step)))
+            or self._history.is_silence_allowed,
+            "loss-without-cause",
+            f"{step.name} records {loss}, although every disk is intact or has been refilled",
+        )
+
+    def _open_losses(self) -> list[Loss]:
+        nodes = self._cluster.running_nodes()
+        return [loss for node in nodes for loss in node.transfers.losses.records if loss.is_open]
+
+
+def _filled_in(step: Step) -> list[int]:
+    """Return the partitions whose transfers end in a step."""
+    facts = (effect.fact.payload for effect in step.effects if type(effect) is Emit)
+    return [fact.partition for fact in facts if type(fact) is PartitionFilled]
