@@ -14,7 +14,6 @@ from cluster.protocol.inputs import (
     ForgetCommand,
     TimerFired,
 )
-from cluster.protocol.membership.disks import DiskCommitCounts
 from cluster.protocol.membership.membership import LEFT_RETENTION_US
 from cluster.protocol.membership.moves import move_token
 from cluster.protocol.messages import Gossip, Ping, PushPull
@@ -291,7 +290,7 @@ def test_drained_member_is_expected_to_return_with_a_new_disk():
 
 
 def test_commit_counts_are_kept_for_each_disk_and_boot():
-    counts = DiskCommitCounts()
+    counts = ScriptedNode().members.disks
     for epoch, commits in ((1, 5), (2, 9), (2, 7)):
         counts.record_commits(claim(B, epoch=epoch), commits)
     counts.record_commits(claim(C), 1)
@@ -305,7 +304,7 @@ def test_commit_counts_are_kept_for_each_disk_and_boot():
 
 def test_commit_counts_are_discarded_at_the_limit(monkeypatch):
     monkeypatch.setattr("cluster.protocol.membership.disks.DISKS_MAX", 1)
-    counts = DiskCommitCounts()
+    counts = ScriptedNode().members.disks
     counts.record_commits(claim(B), 5)
     counts.record_commits(claim(C), 5)
     assert counts.highest_commit_count(claim(B)) == 0
