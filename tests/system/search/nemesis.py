@@ -110,6 +110,7 @@ class Nemesis:
         self._end_chance = rng.choice((0, 0.05, 0.2))
         self._active_max = rng.choice((1, 2, 2, 3))
         self._last_seen: dict[str, int] = {}
+        self._tick_labels: set[int] = set()
         self._active: dict[int, Injection] = {}
         self._started_at = self._last_fault_at = 0
         self._is_running = False
@@ -143,9 +144,13 @@ class Nemesis:
             return
         calm_us = self._world.now - self._last_fault_at
         is_calm = calm_us > self._unit_us * (3 if self._active else 0.5)
-        if is_calm or self._plan.only is not None:
+        label = self._label(tick)
+        # A shrunk plan tries every tick, so it would give a shared label to the earlier one.
+        is_unique = label not in self._tick_labels
+        self._tick_labels.add(label)
+        if is_unique and (is_calm or self._plan.only is not None):
             node = self._nodes[int(self._chance("node", tick) * len(self._nodes))]
-            self._begin(self._label(tick), node, [], "a random time")
+            self._begin(label, node, [], "a random time")
         pause_us = int(self._chance("tick", tick) * self._unit_us) + 1
         self._world.after(pause_us, partial(self._on_tick, tick + 1))
 
