@@ -13,7 +13,7 @@ from masterless.cli.options import APPEARANCE_OPTIONS, add_appearance_options
 from masterless.cli.parser import Commands, run_async
 
 _REQUIRED_BY = {
-    "check": ("inject", "timeout", "json", "max-outage", "strict"),
+    "check": ("inject", "timeout", "json", "max-outage", "shared-path", "strict"),
     "workload": ("rate", "max-outage"),
 }
 
@@ -59,6 +59,9 @@ def add_mix_command(commands: Commands) -> None:
         "node, and for a node to shut down, which gets at least 60 seconds (default: 30)")  # fmt: skip
     add("--max-outage", type=parse_seconds, metavar="SECONDS",
         help="Longest time for which a running node may acknowledge no write in --check (default: no limit)")  # fmt: skip
+    add("--shared-path", action="append", type=Path, metavar="PATH",
+        help="File or directory that the nodes share in production too, such as a network file "
+        "system. Its files don't make --check unverified. Can be repeated")  # fmt: skip
     add("--strict", action="store_true",
         help="Make an unverified --check exit with 1, and start a node alone even without a "
         "workload. With --from, also fail for a name that ends with the old version, and for "

@@ -31,7 +31,7 @@ LEAD_S: Final = 5.0
 """Seconds before the first repeated fault, in which a workload writes the data that is at risk."""
 _REPEATED_OPTIONS: Final = (
     "nodes", "names", "no_connect", "default_ticktime", "env",
-    "workload", "rate", "max_outage", "strict", "timeout", "payloads", "from",
+    "workload", "rate", "shared_path", "max_outage", "strict", "timeout", "payloads", "from",
 )  # fmt: skip
 
 

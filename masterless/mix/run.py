@@ -38,7 +38,7 @@ from masterless.mix.plan import FaultStep, default_fault_steps, parse_fault_step
 from masterless.mix.report import report_lines
 from masterless.mix.result import CheckResult, require_evidence, result_to_json
 from masterless.mix.session import MixSession, print_mix_output
-from masterless.mix.shared_files import WorkingDirectory
+from masterless.mix.shared_files import SharedFileSearch
 from tui.draw.themes import AppearanceOptions
 from tui.keymap import PROGRAM
 from tui.terminal import is_ansi_terminal
@@ -59,6 +59,7 @@ async def run_mix_project(args: argparse.Namespace) -> ExitStatus:
         environment=dict(variable.split("=", 1) for variable in args.env or ()),
         shutdown_timeout_s=args.timeout or SHUTDOWN_TIMEOUT_S,
         collects_errors=args.check,
+        traces_files=args.check,
     )
     evidence = None
     try:
@@ -133,10 +134,15 @@ async def _run_check(
         is_brief=session.workload is not None and not args.inject,
     )
     recording = args.record or session.lab.root / "check.rec"
-    directory = WorkingDirectory(session.lab.beam.project, own_paths=[recording, session.lab.root])
+    search = SharedFileSearch(
+        session.lab.beam.project,
+        session.lab.file_uses,
+        own_paths=[recording, session.lab.root],
+        exempt_paths=args.shared_path or [],
+    )
     with _record_session(session, recording, announce=args.record is not None):
         result = await _run_series(session, args, test, steps)
-    if files := directory.changed_files(list(session.lab.ports), _values_of_single_nodes(session)):
+    if files := search.find(list(session.lab.ports), _values_of_single_nodes(session)):
         result = replace(
             result, shared_files=files, unverified=[*result.unverified, files.describe()]
         )

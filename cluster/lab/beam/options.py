@@ -50,6 +50,8 @@ class BeamOptions(Struct, frozen=True):
     """Seconds that a node may take to exit after SIGTERM. A node gets at least `LEAVE_TIMEOUT_S`."""
     collects_errors: bool = False
     """Whether each node gets a `:logger` handler that collects its errors."""
+    traces_files: bool = False
+    """Whether each node records the paths that it reads and writes."""
 
     def environment_for(self, number: int, port: int) -> dict[str, str]:
         """Return `environment` with the values of one node."""

@@ -59,6 +59,12 @@ end
 
 # Every version runs in the same directory, so a node finds its files again after an upgrade.
 File.cd!(System.fetch_env!("MASTERLESS_PROJECT"))
+
+if file = System.get_env("MASTERLESS_FILE_USES") do
+  Code.require_file("file_uses.exs", __DIR__)
+  apply(Masterless.FileUses, :start, [file])
+end
+
 Mix.Task.rerun("app.start", ["--no-compile", "--no-deps-check"])
 if System.get_env("MASTERLESS_ERRORS"), do: apply(Masterless.Errors, :check_after_start, [])
 

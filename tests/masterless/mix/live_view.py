@@ -28,7 +28,7 @@ def deploy(folder: Path, old: Path, text: str, replacement: str) -> dict[str, An
     source = new / "lib/shop.ex"
     assert text in source.read_text()
     source.write_text(source.read_text().replace(text, replacement))
-    options = "--nodes 2 --check --strict --json --workload workload.exs"
+    options = "--nodes 2 --check --strict --json --workload workload.exs --shared-path .."
     ran = subprocess.run(
         [*COMMAND, "--from", str(old), *options.split(), "--env", f"DATABASE={folder}"],
         cwd=new,

@@ -42,6 +42,7 @@ def check_deploy(folder: Path, announce: str, *, status: int) -> dict[str, Any]:
     (folder / "database").mkdir()
     before = file_states(project)
     options = "--from HEAD --nodes 2 --check --strict --json --workload workload.exs"
+    options += " --shared-path ../database"
     ran = subprocess.run(
         [*COMMAND, *options.split(), "--env", f"DATABASE={folder / 'database'}"],
         cwd=project,

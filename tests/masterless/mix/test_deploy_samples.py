@@ -58,6 +58,7 @@ def deploy(
         source.write_text(source.read_text().replace("CHANGES", changes))
         words = ["mix", str(new), "--from", str(old), "--workload", str(new / "workload.exs")]
         words += ["--env", f"DATABASE={tmp_path / 'database'}"]
+        words += ["--shared-path", str(tmp_path / "database")]
         status = main(
             [*words, *f"--check --json --no-connect --nodes 2 --rate 8 {options}".split()]
         )

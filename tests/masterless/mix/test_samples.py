@@ -52,6 +52,7 @@ def check(
         variables = f"SAMPLE={sample} SAMPLE_FORM={form} SAMPLE_NODE={node}".split()
         words = ["mix", str(project), "--check", "--json", "--strict", *options.split()]
         words += ["--workload", str(project / "workload.exs")]
+        words += ["--shared-path", str(tmp_path / "rows")]
         for variable in (*variables, f"SAMPLE_DATABASE={database}"):
             words += ["--env", variable]
         status = main(words)
@@ -118,7 +119,7 @@ def test_broken_form_fails_in_one_fault(sample: str, check: Check, short_waits: 
 
 def test_shared_files_are_the_only_doubt_about_a_sound_form(check: Check, short_waits: str) -> None:
     faults = "--inject 0 kill n2 --inject 0 start n2"
-    result = check("Fence", "sound", 1, f"{short_waits} {faults}", database="uploads")
+    result = check("Fence", "sound", 1, f"{short_waits} {faults}", database="../uploads")
     assert [failure["code"] for failure in result["failures"]] == ["data-unverified"]
     assert len(result["missing_evidence"]) == 1
     assert result["checks"] == ["settling", "serving", "read-back", "invariant"]
