@@ -10,6 +10,7 @@ are true:
 - It has exactly the proposed versions of the key, or no record.
 - It has no hint for the key, isn't coordinating an operation on the key, and has no room that uses it.
 - It knows of no member that is missing from the proposal.
+- It would accept no member's replaced disk (`ReplacedDisks`), because such a disk can't confirm.
 
 A member adds the key to its `ReapedKeys` before it confirms. A member that doesn't respond blocks
 the round, and `ReapingWaited` names that member. When all members have confirmed, no disk has an
@@ -263,6 +264,9 @@ class Reaper:
             if name != self._out.name and not self._members.is_alive(name):
                 self._report_removal_blocked(partition, len(rows), f"{name} to return")
                 return
+        if replaced := self._members.replaced.member_names():
+            self._report_removal_blocked(partition, len(rows), f"{replaced[0]} to recover its data")
+            return
         self._propose_removal(partition, rows)
 
     def _next_partition_with_old_tombstones(self) -> tuple[Partition, RecordPage]:
@@ -382,7 +386,8 @@ class Reaper:
     def _vote_on_proposal(self, proposal: ReapAsk, proposer: NodeId) -> None:
         agreed: list[int] = []
         mismatched: list[int] = []
-        if set(self._members_with_data()) <= {*proposal.members, self._out.name}:
+        has_all_members = set(self._members_with_data()) <= {*proposal.members, self._out.name}
+        if has_all_members and not self._members.replaced.member_names():
             busy_keys = {op.request.key for op in self._operations.open.values()}
             for index, (key, versions) in enumerate(proposal.rows):
                 record = self._records.load(proposal.partition, key)

@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 
+from cluster.config import DEMO, SECOND
 from masterless import RequestError
 from tests.support.old_leave import never_refuse_to_leave
 from tests.system.procedures.deployment import Setup
@@ -98,3 +99,46 @@ def test_unmounted_disks_are_reported_and_can_return(setup: Setup, seed: int) ->
         nodes.forget("--accept-loss")
     nodes.wait()
     nodes.check()
+
+
+def replace_disks_after_deletes(*hosts: str) -> SimulatedDeployment:
+    """Return a cluster in which these nodes have missed the delete of `gone`, and have then run with
+    empty disks for several grace periods.
+    """
+    nodes = SimulatedDeployment(Setup("masterless", size=4, profile="demo", partitions=1))
+    nodes.start(*nodes.names)
+    nodes.wait()
+    nodes.client("n4").put("gone", "old", w=3)
+    nodes.kill(*hosts)
+    nodes.sleep(3)
+    nodes.client("n4").delete("gone")
+    for host in hosts:
+        nodes.back_up(host)
+        nodes.wipe(host)
+    nodes.start(*hosts)
+    nodes.sleep(4 * DEMO.reap.tombstone_grace_us / SECOND)
+    return nodes
+
+
+def return_to_old_disks(nodes: SimulatedDeployment, *hosts: str) -> None:
+    nodes.kill(*nodes.names)
+    for host in hosts:
+        nodes.restore(host)
+    nodes.start(*nodes.names)
+
+
+@pytest.mark.slow
+def test_return_to_the_disks_of_a_reported_loss_revives_no_deleted_key() -> None:
+    nodes = replace_disks_after_deletes("n1", "n2")
+    assert "possible-loss" in alarms(nodes)
+    return_to_old_disks(nodes, "n1", "n2")
+    nodes.wait()
+    assert not nodes.client("n4").get("gone", r=3)
+
+
+@pytest.mark.slow
+def test_old_disk_is_refused_after_its_replacement_has_recovered() -> None:
+    nodes = replace_disks_after_deletes("n1")
+    return_to_old_disks(nodes, "n1")
+    assert nodes.wait_for_exit("n1") == "newer-disk"
+    assert not nodes.client("n4").get("gone")

@@ -264,3 +264,16 @@ def test_member_reports_its_commit_count_and_stores_that_of_the_proposer():
     assert vote(node).commits == 30
     node.receive(B, ReapCommit(0, ROWS, commits=10))
     assert stored_commit_counts(node) == [10, 0]
+
+
+def test_tombstones_stay_while_the_old_disk_of_a_member_would_be_accepted():
+    node = with_tombstones()
+    later = node.members.claims[C].epoch + 1
+    node.mark(C, ALIVE, epoch=later, disk=later)
+    node.fire("reap")
+    assert node.recipients(ReapAsk) == []
+    assert C in node.facts(ReapingWaited)[0].waiting_on
+    assert vote(node).agreed == ()
+
+    node.members.replaced.mark_recovered(C)
+    assert vote(node).agreed == (0,)
