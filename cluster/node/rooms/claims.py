@@ -688,7 +688,7 @@ class RoomAcquirer:
             acceptance=claimed.acceptance,
         )
         if claim.reason == "opened" or claim.revived:
-            claim.queue = deque(map(_after_write_if_opener, claim.queue))
+            claim.queue = deque(_after_write_if_opener(each, record) for each in claim.queue)
         key, value = room_key(claim.name), encode_checkpoint(record)
         put = PutRequest(key, value, CONTENT_TYPE, claimed.context, receipts=claimed.receipts)
         on_response = partial(self._on_ownership_written, claim, claim.number, claimed, len(blob))
@@ -858,9 +858,10 @@ def _merged_lineage(claim: RoomAcquisition, record: RoomRecord, token: Token) ->
     return merge_lineages(lineages, record.closed)
 
 
-def _after_write_if_opener(message: QueuedMessage) -> QueuedMessage:
-    """Return a queued message, marked as possibly applied if it asks to open the room."""
-    if message.request.act != "open":
+def _after_write_if_opener(message: QueuedMessage, record: Checkpoint) -> QueuedMessage:
+    """Return a queued message, marked as possibly applied if it asks to open the room of this record."""
+    request = message.request
+    if request.act != "open" or refusal_for_other_room(request, record.behaviour, record.keep):
         return message
     return replace(message, caller=message.caller.after_write())
 

@@ -123,3 +123,12 @@ def test_opening_an_open_room_with_other_options_is_an_error(is_running, behavio
     response = show.world.call("n2", RoomRequest("party", "open", b"{}", behaviour, keep))
     assert (response.status, response.error) == (409, error)
     show.open("n2", "party", "memory")
+
+
+@pytest.mark.slow
+def test_loser_of_two_concurrent_opens_with_other_options_gets_a_definite_error():
+    world, responses = cluster(3).world, []
+    for keep in ("checkpoint", "memory"):
+        world.ask("n2", RoomRequest("party", "open", keep=keep), responses.append)
+    world.until(lambda: len(responses) == 2, 10, "both opens have a response")
+    assert [each.error for each in responses if isinstance(each, Refusal)] == ["other keep"]
