@@ -78,7 +78,7 @@ class SecretFile:
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        self._stamp = self._read_mtime_size_inode()
+        self._stamp = self._read_stamp()
 
     def lines(self) -> list[bytes]:
         return [line for _, line in self.numbered_lines()]
@@ -99,12 +99,13 @@ class SecretFile:
 
     def poll_for_change(self) -> bool:
         """Return whether the file was modified or replaced since the previous call."""
-        before, self._stamp = self._stamp, self._read_mtime_size_inode()
+        before, self._stamp = self._stamp, self._read_stamp()
         return self._stamp != before
 
-    def _read_mtime_size_inode(self) -> tuple[int, int, int]:
+    def _read_stamp(self) -> tuple[int, ...]:
         try:
             status = self.path.stat()
         except OSError:
-            return (0, 0, 0)
-        return (status.st_mtime_ns, status.st_size, status.st_ino)
+            return ()
+        # `cp -p` can keep the modification time, but not the change time.
+        return (status.st_mtime_ns, status.st_ctime_ns, status.st_size, status.st_ino)
