@@ -256,6 +256,11 @@ def _check_missing_durations(deck: Deck) -> Iterator[LintWarning]:
         settings.append("talk: {plan: 60s} on each slide")
     if subjects:
         message = f"there is no duration for {' or for '.join(subjects)}; add {', '.join(settings)}"
+        if ruled := [each for each in deck.slides if any(b.kind == "rule" for b in each.blocks)]:
+            message += (
+                f"; first remove the horizontal lines from {_describe_slides(ruled)}, because --- "
+                "ends a slide in a deck that has a talk: comment"
+            )
         yield LintWarning(line, message, "plan", path)
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 import masterless
+from talk.deck.lint import lint
 from talk.deck.parser import read_deck
 
 MIXED = "## Apples\n---\n\nTrees\n\n<!-- end_slide -->\nCarrots\n"
@@ -49,3 +50,11 @@ def test_line_is_drawn_and_exported_without_a_warning(
     for name, line in (("deck.html", "<hr>"), ("deck.livemd", "\n---\n")):
         assert masterless.main(["talk", str(deck), "--export", str(tmp_path / name)]) == 0
         assert line in (tmp_path / name).read_text()
+
+
+@pytest.mark.parametrize(("text", "warns"), [(MIXED, True), (MIXED.replace("---\n", ""), False)])
+def test_advice_to_add_a_talk_comment_names_the_lines_that_it_would_change(
+    text: str, warns: bool
+) -> None:
+    (advice,) = (each for each in lint(read_deck(text, "deck.md")) if each.kind == "plan")
+    assert ("horizontal lines from slide 1" in advice.message) == warns
