@@ -119,10 +119,12 @@ def _check_protections(options: NodeOptions) -> None:
     """
     for protection in options.disabled_protections:
         if protection in options.enabled_protections:
-            noun, turn_on, turn_off = PROTECTIONS[protection]
+            noun, turn_on, turn_off, variable = PROTECTIONS[protection]
+            if variable:
+                turn_on += f" or the environment variable {variable}"
             raise InvalidOptionsError(
                 f"{turn_off} conflicts with {turn_on}. To run with {noun}, remove {turn_off}. "
-                "Otherwise, remove the other setting from the command or the environment.",
+                "Otherwise, remove the other setting.",
                 kind="conflicting-protection",
             )
 

@@ -15,11 +15,17 @@ class ProtectionOptions(NamedTuple):
     noun: str
     on: str
     off: str
+    variable: str = ""
+    """The environment variable that also turns the protection on, if there is one."""
 
 
 PROTECTIONS: Final[dict[Protection, ProtectionOptions]] = {
-    "tokens": ProtectionOptions("access tokens", "--token-file", "--no-tokens"),
-    "secret": ProtectionOptions("a secret", "--secret-file", "--no-secret"),
+    "tokens": ProtectionOptions(
+        "access tokens", "--token-file", "--no-tokens", "MASTERLESS_TOKEN_FILE"
+    ),
+    "secret": ProtectionOptions(
+        "a secret", "--secret-file", "--no-secret", "MASTERLESS_SECRET_FILE"
+    ),
     "tls": ProtectionOptions("TLS", "--tls-cert and --tls-key", "--no-tls"),
 }
 

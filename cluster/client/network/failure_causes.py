@@ -31,6 +31,8 @@ _KIND_OF_CODE: Final[dict[str, FailureKind]] = {
     "wrong node": "wrong-node",
 }
 _KIND_OF_STATUS: Final[dict[int, FailureKind]] = {401: "token-rejected", 403: "token-scope"}
+_UNRELATED_TO_TOKEN: Final = ("faults not allowed", "wrong host", "wrong origin")
+"""The error codes of status 403 that no token can avoid."""
 
 
 def failure_of_exception(address: str, error: BaseException, stage: Stage) -> RequestFailure:
@@ -70,7 +72,7 @@ def failure_of_status(
     """
     if code in _KIND_OF_CODE:
         return RequestFailure(_KIND_OF_CODE[code], address)
-    if is_node and status in _KIND_OF_STATUS:
+    if is_node and status in _KIND_OF_STATUS and code not in _UNRELATED_TO_TOKEN:
         return RequestFailure(_KIND_OF_STATUS[status], address)
     if status in (0, 200):
         return RequestFailure("unreadable", address, NOT_A_NODE)
