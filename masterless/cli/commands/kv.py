@@ -58,6 +58,14 @@ GET_EPILOG: Final = """\
 The exit status is 1 only if the key is proven to be missing. It is 3 if the read fails, 4 if the key wasn't found but
 unreachable nodes might have it, and 5 if the key has siblings.
 """
+WRITE_EPILOG: Final = """\
+The exit status is 1 if the key has changed since the read of its context, if --no-replace finds a value under failover or
+majority, or if a value survives a delete. It is 3 if an error prevents the write, and 4 if the write might have been applied.
+"""
+
+
+class _ConditionRefusedError(Exception):
+    """Raised if the key doesn't meet a write's condition, which is a result instead of an error."""
 
 
 _SUBCOMMAND_HELP: Final = {
@@ -119,6 +127,8 @@ def add_kv_command(commands: Commands) -> None:
             help=f"Number of nodes that must {role} (default: a majority of the replicas)",
         )
         if verb in _CONTEXT_HELP:
+            sub.epilog = WRITE_EPILOG
+            sub.reserve_failure_status()
             _add_context_options(sub, verb)
         sub.add_flag("--json", "Print the response as JSON, including the replicas that responded")
     add_list_arguments(verbs.add_parser("list", help=_LIST_HELP, description=f"{_LIST_HELP}."))
@@ -243,7 +253,7 @@ def _send_kv_request(args: argparse.Namespace) -> KeyResult:
     """Send the request. Without `--context`, a delete and a put supersede the versions that the
     client reads first. A put with `--no-replace` has an empty context.
     """
-    from cluster.client.errors import ClientError
+    from cluster.client.errors import ClientError, RequestError
 
     if not args.key:
         raise CommandError(
@@ -269,6 +279,8 @@ def _send_kv_request(args: argparse.Namespace) -> KeyResult:
             if args.verb == "delete":
                 return client.delete(key, context=args.context, w=args.quorum)
         except ClientError as error:
+            if isinstance(error, RequestError) and error.kind == "condition-failed":
+                raise _ConditionRefusedError(error.detail) from None
             if error.code == "does not fit" and args.verb == "put":
                 message = (
                     "not written, because the key has a typed value, such as a counter. Change it "
@@ -288,7 +300,11 @@ def _send_kv_request(args: argparse.Namespace) -> KeyResult:
 
 
 def kv_command(args: argparse.Namespace) -> ExitStatus:
-    result = _send_kv_request(args)
+    try:
+        result = _send_kv_request(args)
+    except _ConditionRefusedError as refused:
+        warn(f"{args.prog}: request to {args.at} failed (changed): {refused}")
+        return EXIT_FAILURE
     try:
         return _print_result(args, result)
     # The response has an unexpected structure.

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 import masterless
+from cluster.config import ArchitectureName
 from masterless import Simulation
 from masterless.cli.text.flow import merge_pipeline_reports
 from tests.masterless.cli.scenarios import quiz, stage_reply
@@ -65,7 +66,26 @@ def test_write_that_might_be_applied_differs_from_a_rejected_write(cluster: Simu
     cluster.split("n1")
     assert kv("put", "cart", "milk", "--no-replace") == 4
     cluster.run(3)
-    assert kv("put", "cart", "milk", "--no-replace") == 1
+    assert kv("put", "cart", "milk", "--no-replace") == 3
+    assert kv("delete", "cart") == 3
+
+
+@pytest.mark.parametrize("architecture", ["majority", "failover"])
+def test_refused_condition_is_a_definite_no(
+    monkeypatch: pytest.MonkeyPatch, architecture: ArchitectureName
+) -> None:
+    with Simulation(3, seed=1, architecture=architecture) as simulation:
+        client = simulation.client("n1")
+        outdated = client.put("cart", "milk").context
+        client.put("cart", "tea")
+        monkeypatch.setattr(
+            "cluster.client.sync_client.Client",
+            lambda *_, **__: simulation.client("n1", retry_for=0),
+        )
+        assert kv("put", "cart", "ham", "--no-replace") == 1
+        assert kv("put", "cart", "ham", "--context", outdated) == 1
+        assert kv("delete", "cart", "--context", outdated) == 1
+        assert kv("put", "cart", "ham", "--context", "typo") == 2
 
 
 @pytest.mark.parametrize("error", [OSError(errno.EIO, "I/O error"), ZeroDivisionError()])

@@ -68,12 +68,12 @@ def test_delete_fails_if_its_read_reaches_no_replica(monkeypatch, w: int) -> Non
         cluster.run(1.5)
         key = next(key for key in keys if not is_readable(client, key))
         command = ["kv", "delete", key, "--at", "127.0.0.1:1", "-w", str(w)]
-        assert masterless.main(command) == 1
+        assert masterless.main(command) == 3
         with pytest.raises(masterless.RequestError) as raised:
             client.delete(key, w=w)
         assert raised.value.kind == "unavailable"
 
-        assert masterless.main([*command, "--context", ""]) == 1
+        assert masterless.main([*command, "--context", ""]) == 3
 
         # A delete with the context of a read needs no further read.
         assert masterless.main([*command, "--context", contexts[key]]) == 0
