@@ -6,13 +6,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final
 
 from cluster.lab.lab_facts import LabError
 from cluster.observe.recording.playback import Notice
 from cluster.observe.state.nodes.liveness import fault_refusal
+from cluster.observe.state.nodes.missed_nodes import MissedNodes, has_no_process, unread_processes
 from cluster.observe.view.model import ClusterView
+from cluster.runtime.http_api.http_client import HttpApiClient, HttpApiError
 from cluster.values.fault_actions import (
     FaultAction,
     FaultRequest,
@@ -25,7 +27,7 @@ from cluster.values.members import Address, NodeId
 from tui.dashboard.actions import ONLY_CUTS
 
 NOTHING_TO_UNDO: Final = "This dashboard has cut no links. Use :heal to heal links that others cut."
-
+NO_NODE_ALLOWS_FAULTS: Final = "No reachable node was started with --allow-faults."
 
 UNDO_MAX: Final = 32
 """Maximum number of cuts that can be undone. Only `heal` reverts older cuts."""
@@ -120,10 +122,24 @@ class LinkFaultInjector:
 
     async def heal(self) -> Notice:
         """Heal all links, including those that another client cut."""
-        allowed = self._nodes_allowing_faults()
-        await self._send_link_requests("heal", dict.fromkeys(allowed, ()))
-        self._cuts = []
+        view = self._view()
+        allowed, unread = self._nodes_allowing_faults(), unread_processes(view, view.at)
+        if not allowed and not unread:
+            raise LabError(NO_NODE_ALLOWS_FAULTS)
+        missed = await self._try_link_requests("heal", dict.fromkeys(allowed, ()))
+        missed.add_unread(unread)
+        self._keep_cuts_of(missed.reasons)
+        if missed.reasons:
+            message = f"Faults might remain on {missed.describe()}. The other nodes have none."
+            raise LabError(message, kind=missed.outcome)
         return f"Healed all links of {', '.join(allowed)}."
+
+    def _keep_cuts_of(self, names: Collection[str]) -> None:
+        """Forget the cuts of all other nodes."""
+        cuts, self._cuts = self._cuts, []
+        for description, orders, direction in cuts:
+            if kept := {name: peers for name, peers in orders.items() if name in names}:
+                self._cuts.append((description, kept, direction))
 
     async def undo(self) -> Notice:
         if not self._cuts:
@@ -147,12 +163,23 @@ class LinkFaultInjector:
         return tuple(name for name in self._view().nodes if name not in side)
 
     def _nodes_allowing_faults(self) -> list[NodeId]:
-        """Return the connected nodes that allow faults. Raises LabError if there are none."""
         nodes = self._view().nodes.values()
-        allowed = [node.name for node in nodes if node.faults_allowed and node.connected]
-        if not allowed:
-            raise LabError("No reachable node was started with --allow-faults.")
-        return allowed
+        return [node.name for node in nodes if node.faults_allowed and node.connected]
+
+    def _require_one_end_of_each_link(self, links: PeersByNode, allowed: Sequence[NodeId]) -> None:
+        """Raise LabError if a link between two running nodes has no end that can cut it."""
+        view = self._view()
+        for name, peers in links.items():
+            if name in allowed or has_no_process(view, name, view.at):
+                continue
+            for peer in peers:
+                is_cut_by_peer = peer in allowed and name in links.get(peer, ())
+                if not is_cut_by_peer and not has_no_process(view, peer, view.at):
+                    raise LabError(
+                        f"Nothing was cut, because the link from {name} to {peer} needs a reachable "
+                        f"node with --allow-faults. Nodes that allow it: {', '.join(allowed)}",
+                        kind="failed",
+                    )
 
     async def _cut_between(
         self, description: str, side: tuple[NodeId, ...], others: tuple[NodeId, ...]
@@ -164,16 +191,21 @@ class LinkFaultInjector:
         self, description: str, links: PeersByNode, direction: Direction
     ) -> Notice:
         allowed = self._nodes_allowing_faults()
+        if not allowed:
+            raise LabError(NO_NODE_ALLOWS_FAULTS)
+        self._require_one_end_of_each_link(links, allowed)
         links = {name: peers for name, peers in links.items() if name in allowed}
         if not links:
             raise LabError(
                 f"The link can't be cut, because its nodes don't allow fault injection. Nodes that allow it: {', '.join(allowed)}"
             )
-        try:
-            await self._send_link_requests("cut", links, direction)
-        except LabError:
-            await self._send_link_requests("heal", links, ignore_errors=True)
-            raise
+        missed = await self._try_link_requests("cut", links, direction)
+        if missed.reasons:
+            not_reverted = await self._try_link_requests("heal", links)
+            message = f"The cut failed on {missed.describe()}."
+            if not_reverted.reasons:
+                message += f" It might remain on {', '.join(not_reverted.reasons)}."
+            raise LabError(message, kind="outcome-unknown" if not_reverted.reasons else "failed")
         self._cuts = [*self._cuts, (description, links, direction)][-UNDO_MAX:]
         return f"cut {description}; {self._undo_hint}"
 
@@ -187,30 +219,33 @@ class LinkFaultInjector:
         return f"Undone: cut {description}"
 
     async def _send_link_requests(
-        self,
-        cut_or_heal: str,
-        link_requests: PeersByNode,
-        direction: Direction = "both",
-        *,
-        ignore_errors: bool = False,
+        self, cut_or_heal: str, link_requests: PeersByNode, direction: Direction = "both"
     ) -> None:
-        """Send each node its request to cut or heal links, concurrently. Raises LabError for the
-        first request that fails.
-        """
+        """Send the requests, and raise LabError if any of them fails."""
+        missed = await self._try_link_requests(cut_or_heal, link_requests, direction)
+        if missed.reasons:
+            raise LabError(f"The request failed on {missed.describe()}.", kind=missed.outcome)
+
+    async def _try_link_requests(
+        self, cut_or_heal: str, link_requests: PeersByNode, direction: Direction = "both"
+    ) -> MissedNodes:
+        """Send each node its request to cut or heal links, concurrently."""
         nodes = self._view().nodes
         requests = (
             self._send_link_request(nodes[name].window, cut_or_heal, peers, direction)
             for name, peers in link_requests.items()
         )
         results = await asyncio.gather(*requests, return_exceptions=True)
+        missed = MissedNodes()
         for name, result in zip(link_requests, results, strict=True):
-            if isinstance(result, BaseException) and not ignore_errors:
-                raise LabError(f"The request to {name} failed: {result}") from None
+            if isinstance(result, HttpApiError) and 400 <= result.status < 500:
+                missed.add([name], str(result), "failed")
+            elif isinstance(result, BaseException):
+                missed.add([name], str(result), "outcome-unknown")
+        return missed
 
     async def _send_link_request(
         self, address: Address, cut_or_heal: str, peers: tuple[NodeId, ...], direction: Direction
     ) -> None:
-        from cluster.runtime.http_api.http_client import HttpApiClient
-
         async with HttpApiClient(address, timeout_s=ORDER_TIMEOUT_S) as client:
             await client.inject_fault(cut_or_heal, peers=peers, direction=direction)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from cluster.util.errors import ExitStatus
 from cluster.values.faults import supported_faults
 from masterless.cli.argument_types import address_to_type, parse_fraction, parse_milliseconds
+from masterless.cli.cluster_changes import STATUS_OF_OUTCOME, record_failure, require_all_nodes
 from masterless.cli.errors import EXIT_OK, EXIT_USAGE, CommandError, OptionError
 from masterless.cli.http_requests import (
     cluster_view,
@@ -56,7 +57,8 @@ FAULT_EPILOG: Final = """\
 split, lose and slow have the same meaning as at the dashboard's prompt, and --at can be any node.
 cut, heal, loss and delay act on the node at --at. Unlike at the prompt, `cut n1 n2` cuts that node's
 links to n1 and n2, and `heal` also ends packet loss and delays. To heal every node, use
-`heal --everywhere`.
+`heal --everywhere`. If split, lose, slow or `heal --everywhere` misses a node that it needs, it names the node.
+The exit status is then 1 if the command has failed, and 4 if the node's faults are unknown.
 """
 
 
@@ -162,7 +164,7 @@ def prompt_fault_command(args: argparse.Namespace) -> ExitStatus:
         warn_about_unread_members(view, now)
         fault = resolve_nodes(fault, view.nodes)
         _refuse_exited_nodes(fault, view, now)
-        return _set_loss_or_delay(fault, view)
+        return _set_loss_or_delay(fault, view, now)
     except InvalidFaultError as error:
         raise OptionError(str(error)) from None
 
@@ -174,35 +176,38 @@ def _refuse_exited_nodes(fault: FaultAction, view: ClusterView, now: int) -> Non
         raise CommandError(refusal, EXIT_USAGE)
 
 
-def _set_loss_or_delay(fault: FaultAction, view: ClusterView) -> ExitStatus:
-    """Apply `lose` on every reachable node, or `slow` on its node. Print each node's active faults
-    immediately, because the request to a later node can fail.
-    """
+def _set_loss_or_delay(fault: FaultAction, view: ClusterView, now: int) -> ExitStatus:
+    """Apply `lose` on every running node, or `slow` on its node, and print each node's active faults."""
+    from cluster.observe.state.nodes.missed_nodes import MissedNodes, has_no_process
+
     if fault.order == "lose":
         body = {"kind": "loss", "fraction": fault.amount / 100}
     else:
         body = {"kind": "delay", "delay_ms": fault.amount}
-    nodes = [view.nodes[name] for name in fault.nodes or view.nodes]
-    targets = [node for node in nodes if node.connected and node.faults_allowed]
-    if not targets:
-        names = ", ".join(node.name for node in nodes)
-        message = f"cannot inject the fault into {names}. A node must be reachable and run with --allow-faults"
-        raise CommandError(message, EXIT_USAGE)
-    for node in nodes:
-        if node in targets:
-            active = send_command(node.window, "POST", "/fault", body, result_field="in_force")
-            say(f"{node.name}: {'; '.join(active) or 'no faults are active'}")
+    missed = MissedNodes()
+    for name in fault.nodes or view.nodes:
+        node = view.nodes[name]
+        if has_no_process(view, name, now):
+            say(f"{name}: skipped, because it isn't running")
+        elif not node.connected:
+            missed.add_unread([name])
+        elif node.faults_allowed:
+            with record_failure(missed, name):
+                active = send_command(node.window, "POST", "/fault", body, result_field="in_force")
+                say(f"{name}: {'; '.join(active) or 'no faults are active'}")
+        elif fault.amount:
+            missed.add([name], "fault injection is disabled", "failed")
         else:
-            say(f"{node.name}: skipped, because it can't be read or runs without --allow-faults")
+            say(f"{name}: no faults are active")
+    advice = "A node must be reachable and run with --allow-faults."
+    require_all_nodes(missed, "cannot change the faults of", advice)
     return EXIT_OK
 
 
 def _run_fault_action(
     args: argparse.Namespace, action: Callable[[LinkFaultInjector, ClusterView], Awaitable[str]]
 ) -> ExitStatus:
-    """Fetch the cluster's current state, and call `action` to inject or remove a network fault. If
-    the request is rejected, the command exits with status 2.
-    """
+    """Fetch the cluster's current state, and call `action` to inject or remove a network fault."""
     from cluster.lab.lab_facts import LabError
     from tui.dashboard import link_faults
 
@@ -219,4 +224,5 @@ def _run_fault_action(
     try:
         return run_async(apply_fault())
     except LabError as refused:
-        raise CommandError(f"{str(refused).removesuffix('.')}.", EXIT_USAGE) from None
+        status = STATUS_OF_OUTCOME.get(refused.kind, EXIT_USAGE)
+        raise CommandError(f"{str(refused).removesuffix('.')}.", status) from None

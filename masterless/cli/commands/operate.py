@@ -15,6 +15,7 @@ from masterless.cli.argument_types import (
     parse_node_address,
     parse_non_negative_int,
 )
+from masterless.cli.cluster_changes import record_failure, require_all_nodes
 from masterless.cli.errors import (
     EXIT_FAILURE,
     EXIT_OK,
@@ -242,6 +243,7 @@ def forget_command(args: argparse.Namespace) -> ExitStatus:
 def _accept_loss(args: argparse.Namespace) -> ExitStatus:
     """Show the cluster's losses, ask for confirmation and accept them on the running nodes."""
     from cluster.observe.state.assessment import assess
+    from cluster.observe.state.nodes.missed_nodes import MissedNodes, has_no_process, unread_members
     from cluster.observe.view.format import joined
     from masterless.cli.text.json_text import to_json
     from masterless.cli.text.partitions import format_loss_preview, loss_preview, loss_reporters
@@ -258,23 +260,42 @@ def _accept_loss(args: argparse.Namespace) -> ExitStatus:
         "discarded_writes",
     )
     has_loss = any(result[kind] for kind in kinds)
+    missed = MissedNodes()
+    for name in unread_members(view):
+        # Each node records its own losses, unless the loss consists of that node's absence.
+        if not (name in result["awaited"] and has_no_process(view, name, now)):
+            missed.add_unread([name])
     if args.json and not (args.yes and has_loss):
-        return print_result(to_json(result))
-    if not has_loss:
-        if keepers := assess(view, now).keepers:
-            names = joined(keepers, len(keepers))
-            message = f"Earlier writes might be only on {names}, so they aren't lost yet."
-            return print_result([f"{message} Start {names}. Nothing was changed."])
-        return print_result(["The nodes report no data loss. Nothing was changed."])
-    addresses = loss_reporters(view, now)
-    if not addresses:
-        raise CommandError("the nodes are too old to accept a loss. Upgrade them first", EXIT_USAGE)
-    if not _confirm_forget(args, format_loss_preview(result)):
-        return EXIT_FAILURE
-    body = {"command": "accept-loss", "partitions": result["partitions"]}
-    for node_address in addresses:
-        send_command(node_address, "POST", "/command", body)
-    return print_result(to_json({**result, "done": True}) if args.json else ["Accepted the loss."])
+        lines = to_json(result)
+    elif has_loss:
+        reporters = loss_reporters(view, now)
+        if not reporters:
+            message = "the nodes are too old to accept a loss. Upgrade them first"
+            raise CommandError(message, EXIT_USAGE)
+        preview = format_loss_preview(result, view, now)
+        if missed.reasons:
+            preview.append(f"  This preview lacks any losses of {missed.describe()}.")
+        if not _confirm_forget(args, preview):
+            return EXIT_FAILURE
+        body = {"command": "accept-loss", "partitions": result["partitions"]}
+        for node in reporters:
+            with record_failure(missed, node.name):
+                send_command(node.window, "POST", "/command", body)
+        accepted = [node.name for node in reporters if node.name not in missed.reasons]
+        lines = [f"Accepted the loss on {', '.join(accepted) or 'no node'}."]
+        if args.json:
+            lines = to_json({**result, "done": not missed.reasons})
+    elif keepers := assess(view, now).keepers:
+        names = joined(keepers, len(keepers))
+        message = f"Earlier writes might be only on {names}, so they aren't lost yet."
+        lines = [f"{message} Start {names}. Nothing was changed."]
+    else:
+        nodes = "The nodes that responded" if missed.reasons else "The nodes"
+        lines = [f"{nodes} report no data loss. Nothing was changed."]
+    print_result(lines)
+    advice = "Repeat the command when every member responds, or has been forgotten."
+    require_all_nodes(missed, "a loss might still be reported by", advice)
+    return EXIT_OK
 
 
 def _confirm_forget(args: argparse.Namespace, preview: list[str]) -> bool:

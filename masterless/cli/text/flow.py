@@ -36,22 +36,39 @@ def merge_pipeline_reports(responses: dict[str, dict[str, Any] | None]) -> dict[
     A response of None means that the node is unreachable. The field names of the document are a
     stable interface.
     """
-    latest: dict[str, dict[str, Any]] = {}
+    definitions: dict[str, list[dict[str, Any]]] = {}
     rows: dict[tuple[str, str, str], dict[str, Any]] = {}
     for node, response in responses.items():
         if response is None:
             continue
         for flow in response["flows"]:
-            known = latest.get(flow["name"])
-            order = (flow["version"], flow["by"])
-            if known is None or order > (known["version"], known["by"]):
-                latest[flow["name"]] = flow
+            definitions.setdefault(flow["name"], []).append(flow)
         for row in response["stages"]:
             rows[row["flow"], row["stage"], node] = row
+    flows: list[dict[str, Any]] = []
+    for name in sorted(definitions):
+        flow = max(definitions[name], key=_definition_order)
+        stop_pending_on: list[str] = []
+        if flow["stopped"]:
+            stop_pending_on = list(dict.fromkeys(node for each, _, node in rows if each == name))
+        running = [each for each in definitions[name] if not each["stopped"]]
+        if stop_pending_on and running:
+            flow = max(running, key=_definition_order)
+        flows.append(_pipeline_json(flow, rows, responses) | {"stop_pending_on": stop_pending_on})
     return {
-        "flows": [_pipeline_json(latest[name], rows, responses) for name in sorted(latest)],
+        "flows": flows,
         "silent": [node for node, response in responses.items() if response is None],
     }
+
+
+def _definition_order(flow: dict[str, Any]) -> tuple[int, str]:
+    return flow["version"], flow["by"]
+
+
+def running_definition(response: dict[str, Any] | None, name: str) -> dict[str, Any] | None:
+    """Return a pipeline's definition from a node's `/flows` response, unless the pipeline is stopped."""
+    flows = response["flows"] if response is not None else []
+    return next((flow for flow in flows if flow["name"] == name and not flow["stopped"]), None)
 
 
 def stalled_pipelines(report: dict[str, Any]) -> list[str]:
@@ -183,6 +200,8 @@ class PipelineMonitor:
         del queues[:-HISTORY_MAX]
         if row is None:
             self._left.pop(key, None)
+            if flow.get("stop_pending_on") and stage["node"] not in flow["stalled_at"]:
+                return ["stopped"]
             unreachable = stage["node"] in flow["stalled_at"] and not flow.get("broken_links")
             return ["not read" if unreachable else "pipeline definition not received yet"]
         parts = [f"queue {row['queue']:>7,} of {row['limit']:<7,}"]
@@ -222,6 +241,8 @@ def _fill_lines(head: str, parts: Sequence[str], width: int | None) -> list[str]
 
 def _format_state(flow: dict[str, Any]) -> str:
     ended = flow["ended"]
+    if nodes := flow.get("stop_pending_on"):
+        return f"  STOPPING: the stop has not reached {', '.join(nodes)}"
     if links := flow.get("broken_links"):
         causes = ", and ".join(f"{sender} cannot reach {receiver}" for sender, receiver in links)
         return f"  STALLED: the pipeline is blocked because {causes}"

@@ -340,28 +340,31 @@ def loss_preview(view: ClusterView, now: int) -> dict[str, Any]:
     }
 
 
-def loss_reporters(view: ClusterView, now: int) -> list[str]:
-    """Return the HTTP addresses of the running nodes that have to accept a loss. A master comes
+def loss_reporters(view: ClusterView, now: int) -> list[NodeView]:
+    """Return the running nodes that have to accept a loss. A master comes
     last, because its acceptance starts the election that depends on the other nodes.
     """
     nodes = [view.nodes[name] for name in member_agreement(view, now).observers]
-    addresses: list[str] = []
+    reporters: list[NodeView] = []
     for node in sorted(nodes, key=lambda node: node.rule.leads):
         has_corruption = node.voting and (node.voting.corrupt_records or node.voting.blocked_keys)
         has_record = node.other_clusters or node.discarded_writes or node.blocked_keys
         if has_corruption or has_record or node.lost_partitions is not None:
-            addresses.append(node.window)
-    return addresses
+            reporters.append(node)
+    return reporters
 
 
-def format_loss_preview(preview: dict[str, Any]) -> list[str]:
+def format_loss_preview(preview: dict[str, Any], view: ClusterView, now: int) -> list[str]:
     """Describe the effects of accepting the cluster's losses."""
     lines = ["Effects of accepting the loss:"]
     if partitions := preview["partitions"]:
-        lines.append(
-            f"  The nodes will stop reporting that {counted(len(partitions), 'partition')} "
-            f"might lack writes: {', '.join(map(str, partitions))}."
-        )
+        subject = counted(len(partitions), "partition")
+        ring = most_common_ring(view.nodes, now)
+        if ring is not None and len(partitions) == ring.partitions:
+            loss = f"all {subject} might lack writes"
+        else:
+            loss = f"{subject} might lack writes: {', '.join(map(str, partitions))}"
+        lines.append(f"  The nodes will stop reporting that {loss}.")
     if names := preview["new_disks"]:
         lines.append(
             "  The nodes will stop reporting that keys might have been lost with the old data "

@@ -81,6 +81,8 @@ def test_drain(address, monkeypatch, capsys) -> None:
 
 def test_started_pipeline(address, monkeypatch, capsys) -> None:
     monkeypatch.setattr(flow, "send_command", lambda *_: None)
+    monkeypatch.setattr(flow, "_read_nodes", lambda _: flow._NodeReports({}, {}, {}))
+    monkeypatch.setattr(flow, "_wait_for_stages", lambda *_: [])
     args = parse("flow", address, "start", "p", "--on", "n1", "n2")
     args.run(args)
     assert_commands_use(address, capsys.readouterr().out)

@@ -167,5 +167,28 @@ async def test_messages_about_links_have_this_wording() -> None:
         kept.refusing = "n2"
         await hand.stop()
         assert hand.unhealed[0].startswith(
-            "cannot heal the link between n1 and n2: The request to n2 failed"
+            "cannot heal the link between n1 and n2: The request failed on n2"
         )
+
+
+async def test_split_is_refused_if_one_link_would_stay_up() -> None:
+    async with ward((N1,)) as kept:
+        with pytest.raises(LabError, match="n3 to n2") as raised:
+            await LinkFaultInjector(lambda: kept.view).partition((N1, N3))
+        assert raised.value.kind == "failed"
+        assert not any(kept.cut.values())
+
+
+async def test_heal_names_an_unread_node_and_keeps_only_its_cut_for_the_exit() -> None:
+    async with ward() as kept:
+        hand = LinkFaultInjector(lambda: kept.view)
+        await hand.partition((N3,))
+        unread = replace(kept.view.nodes[N3], connected=False)
+        kept.view = ClusterView(nodes={**kept.view.nodes, N3: unread})
+        with pytest.raises(LabError, match="n3") as raised:
+            await hand.heal()
+        assert raised.value.kind == "outcome-unknown"
+        assert kept.cut == {"n1": set(), "n2": set(), "n3": {"n1", "n2"}}
+        kept.cut["n1"] = {"n3"}  # Another client cuts this link.
+        await hand.stop()
+        assert kept.cut == {"n1": {"n3"}, "n2": set(), "n3": set()}
