@@ -38,7 +38,9 @@ def require_marked_protections(
     ]
     if not forgotten:
         return
-    nouns, turn_on, turn_off = (" and ".join(column) for column in zip(*forgotten, strict=True))
+    nouns = " and ".join(options.noun for options in forgotten)
+    turn_on = " and ".join(options.on for options in forgotten)
+    turn_off = " and ".join(options.off for options in forgotten)
     raise StoreError(
         f"{path} belongs to a node that has run with {nouns}. Start it with {turn_on}, as before. "
         f"To remove that protection on purpose, run the `node` command once with {turn_off}.",
