@@ -227,9 +227,8 @@ def _start_pipeline(args: argparse.Namespace) -> ExitStatus:
     send_command(args.address, "POST", "/flows", build_pipeline_request(args))
     waiting = _wait_for_stages(args, [name for name in args.on if name not in unread])
     missed.add(waiting, "the definition has not arrived", "outcome-unknown")
-    missed.add_unread(
-        unread
-    )  # Even a node without a stage might have another pipeline of this name.
+    # Even a node without a stage might have another pipeline of this name.
+    missed.add_unread(unread)
     watch = f"{args.prog} flow {shlex.quote(address_to_type(args.address))} --watch"
     problem = f"pipeline {args.name} was declared, but its start is unconfirmed on"
     require_all_nodes(missed, problem, f"To monitor it, run: {watch}")

@@ -127,8 +127,9 @@ def test_opening_an_open_room_with_other_options_is_an_error(is_running, behavio
 
 @pytest.mark.slow
 def test_loser_of_two_concurrent_opens_with_other_options_gets_a_definite_error():
-    world, responses = cluster(3).world, []
-    for keep in ("checkpoint", "memory"):
-        world.ask("n2", RoomRequest("party", "open", keep=keep), responses.append)
-    world.until(lambda: len(responses) == 2, 10, "both opens have a response")
+    world = cluster(3).world
+    requests = [RoomRequest("party", "open", keep=keep) for keep in ("checkpoint", "memory")]
+    numbers = {world.ask("n2", request) for request in requests}
+    world.until(lambda: numbers <= world.replies.keys(), 10, "both opens have a response")
+    responses = [world.replies[number] for number in numbers]
     assert [each.error for each in responses if isinstance(each, Refusal)] == ["other keep"]

@@ -198,11 +198,14 @@ async def test_revocation_survives_a_failed_read_of_the_file(
     assert not await is_accepted(tokens, REVOKED)
 
 
-async def test_token_is_revoked_by_a_copy_that_keeps_the_size_and_the_time(
-    token_file: Path,
-) -> None:
-    tokens, before = AccessTokens(token_file), token_file.stat()
-    while token_file.stat().st_ctime_ns == before.st_ctime_ns:  # The file system's clock is coarse.
-        rewrite(token_file, f"admin {REVOKED.upper()}\nadmin {KEPT}\n")
-        os.utime(token_file, ns=(before.st_atime_ns, before.st_mtime_ns))
+def rewrite_with_same_time(path: Path, content: str) -> None:
+    before = path.stat()
+    while path.stat().st_ctime_ns == before.st_ctime_ns:  # The file system's clock is coarse.
+        rewrite(path, content)
+        os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+
+
+async def test_copy_with_the_same_size_and_time_revokes_a_token(token_file: Path) -> None:
+    tokens = AccessTokens(token_file)
+    rewrite_with_same_time(token_file, f"admin {REVOKED.upper()}\nadmin {KEPT}\n")
     assert not await is_accepted(tokens, REVOKED)
