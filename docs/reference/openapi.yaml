@@ -2299,7 +2299,8 @@ x-error-codes:
   not the master: The request was forwarded to a node that is not the master.
   not understood: The room doesn't recognize the message.
   too few members: The node refuses to leave or to drain, because the other running members are too few for a write
-    quorum, or because it is the fixed master. A drained node also refuses to undo its drain while no owner responds.
+    quorum, or because it is the fixed master. A drained node also refuses to undo its drain while fewer than W
+    owners respond.
   undone: The leave was cancelled, so the node remains a member.
   nothing to drain: The architecture of the cluster doesn't support draining.
   other behaviour: The room is already open with a different `behaviour`.

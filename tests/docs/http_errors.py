@@ -71,7 +71,7 @@ ERRORS: dict[str, tuple[int, str]] = {
     "not stored": (503, "The command has taken effect, but the node couldn't write it to its disk, so a restart might undo it. `may_still_land` is true."),
     "not the master": (503, "The request was forwarded to a node that is not the master."),
     "not understood": (400, "The room doesn't recognize the message."),
-    "too few members": (409, "The node refuses to leave or to drain, because the other running members are too few for a write quorum, or because it is the fixed master. A drained node also refuses to undo its drain while no owner responds."),
+    "too few members": (409, "The node refuses to leave or to drain, because the other running members are too few for a write quorum, or because it is the fixed master. A drained node also refuses to undo its drain while fewer than W owners respond."),
     "undone": (409, "The leave was cancelled, so the node remains a member."),
     "nothing to drain": (409, "The architecture of the cluster doesn't support draining."),
     "other behaviour": (409, "The room is already open with a different `behaviour`."),

@@ -12,9 +12,10 @@ polls every member of the new ring, and the drain is complete when all of these 
 
 A node that stays announces the completion in its member record, so that its peers don't wait for it if
 it stops (`Claim.might_have_unique_writes`). A ring change, or a late write from a node with an older
-ring, reopens the drain. Such a node returns to the ring only after an owner has confirmed that the
-announcement is withdrawn. Drained nodes could otherwise acknowledge writes while all owners are down,
-and the owners would later report those keys as absent.
+ring, reopens the drain. Such a node returns to the ring only after W owners have stored that the
+announcement is withdrawn. A read or a list is exact only if fewer than W other members are unreachable,
+so it reaches one of those owners. With fewer confirmations, the node could acknowledge writes with the
+informed owners, and the remaining owners would later report those keys as absent.
 
 A node that was ordered to leave exits when the drain is complete, however long that takes, so a member
 that has left has no data that the cluster needs. A leave or a drain is refused if too few running
@@ -90,7 +91,9 @@ class Drain:
         self._is_announced = False
         """Whether a peer might have a record in which this drain is complete."""
         self._undo_requests: list[RequestId] = []
-        """The requests to undo the drain that are waiting for an owner's response."""
+        """The requests to undo the drain that are waiting for the owners' responses."""
+        self._informed_owners: set[NodeId] = set()
+        """The owners that have stored the withdrawal of the completion."""
         self._undo_deadline = 0
         self._started_at = 0
         self._initial_partitions: set[int] = set()
@@ -176,17 +179,24 @@ class Drain:
         elif not (self._is_announced and owners):
             self._undo_requests.append(request)
             self._finish_undo()
-        elif any(map(self._members.is_alive, owners)):
+        elif sum(map(self._members.is_alive, owners)) >= self._count_owners_to_inform():
             self._undo_requests.append(request)
             self._ask_owners_before_undo()
         else:
             self._out.reply(request, self._undo_refusal())
+
+    def _count_owners_to_inform(self) -> int:
+        """Return W, or the number of owners if that is lower. A removed owner can still return."""
+        claims = self._members.claims
+        removed = [name for name in self._members.removed_members() if not claims[name].draining]
+        return min(self._config.data.write_quorum, len(self._members.ring_members()) + len(removed))
 
     def _ask_owners_before_undo(self) -> None:
         """Withdraw the announced completion. An owner that responds to a later poll has learned that."""
         self._undo_deadline = self._out.now + self._config.data.operation_timeout_us
         self._set_done(is_done=False)
         self._owners.clear()
+        self._informed_owners.clear()
         self._poll_new_owners()
         self._schedule_tick()
 
@@ -200,8 +210,9 @@ class Drain:
             self._out.reply(self._undo_requests.pop(), response)
 
     def _undo_refusal(self) -> Refusal:
-        reason = "no owner has responded, and the owners must learn that it stores writes again"
-        advice = "Start or reconnect an owner, or forget the owners if they are gone permanently"
+        count = self._count_owners_to_inform()
+        reason = f"{count} of the owners must learn that it stores writes again, but fewer respond"
+        advice = "Start or reconnect the owners, or forget them if they are gone permanently"
         detail = f"{self._out.name} must stay drained: {reason}. {advice}"
         return Refusal(409, "too few members", detail)
 
@@ -338,7 +349,9 @@ class Drain:
         if owner is None or owner.number != response.number:
             return
         if self._undo_requests and not self._members.stopping:
-            self._finish_undo()
+            self._informed_owners.add(sender)
+            if len(self._informed_owners) >= self._count_owners_to_inform():
+                self._finish_undo()
             return
         owner.digest = response.digest
         owner.receiving = frozenset(response.receiving)
@@ -417,7 +430,13 @@ class Drain:
             self._transfers.incomplete_partitions(),
             self._transfers.fetch_from_draining(sender, request.must_fetch),
         )
-        self._members.send(sender, answer)
+
+        def send_answer(error: str) -> None:
+            if not error and sender in self._members.claims:
+                self._members.send(sender, answer)
+
+        # The poll can have withdrawn a completion, which this node must still know after a crash.
+        self._out.persist((), send_answer)
 
 
 class GracefulLeave:

@@ -178,18 +178,19 @@ def restarted_after_completion() -> ScriptedNode:
 
 
 @pytest.mark.parametrize("drained", [announcing_completion, restarted_after_completion])
-def test_undo_waits_until_an_owner_has_learned_that_the_completion_is_withdrawn(drained):
+def test_undo_waits_until_two_owners_have_learned_that_the_completion_is_withdrawn(drained):
     node = drained()
     earlier_polls = node.sends(DrainAsk)
     node.replies.clear()
     node.ask(DrainCommand(False))
-    poll, *_ = node.sends(DrainAsk)
+    poll, second_poll, *_ = node.sends(DrainAsk)
     assert poll.packet.claims == (node.members.own_claim,)
     assert node.members.own_claim.might_have_unique_writes
     for send in earlier_polls:
         node.receive(send.to, DrainAnswer(send.packet.body.number, "", (), ()))
-    assert (node.replies, node.members.own_claim.on_ring) == ([], False)
-    node.receive(poll.to, DrainAnswer(poll.packet.body.number, "", (), ()))
+    for send in (poll, poll, second_poll):
+        assert (node.replies, node.members.own_claim.on_ring) == ([], False)
+        node.receive(send.to, DrainAnswer(send.packet.body.number, "", (), ()))
     assert (node.replies, node.members.own_claim.on_ring) == ([None], True)
     node.restart()
     assert node.members.own_claim.on_ring

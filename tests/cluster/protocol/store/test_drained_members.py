@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.protocol.inputs import DrainCommand
 from cluster.protocol.messages import (
     GetRequest,
     PushPull,
+    PutRequest,
     ReapAsk,
     Refusal,
     ReplicaRead,
     ReplicaValue,
+    WriteResponse,
 )
 from cluster.protocol.records.versions import EMPTY
 from cluster.values.members import MemberState
+from tests.cluster.protocol.store.loss_trials import WrittenWorld
 from tests.support.scripted import ALIVE, DEAD, DELETED, KEY, REMOVED, B, C, D, E, ScriptedNode
 
 
@@ -87,3 +91,33 @@ def test_empty_node_waits_for_drained_members_only_without_the_guard(guards_undo
             name, PushPull(node.members.all_records(), answer=True, partitions=1, has_data=False)
         )
     assert node.members.is_waiting != guards_undo
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.parametrize("is_erased", [False, True], ids=["stopped", "erased"])
+@pytest.mark.parametrize("absent", [("n3",), ("n2", "n3")], ids=["one", "two"])
+def test_owners_that_missed_an_undo_deny_no_acknowledged_write(absent, is_erased):
+    world = WrittenWorld(4, 3)
+    world.call("n4", DrainCommand(True))
+    world.run(10)
+    assert world.live()[0].members.claims["n4"].is_drain_complete
+    for name in absent:
+        world.kill(name)
+    world.run(3)
+    refusal = world.call("n4", DrainCommand(False))
+    world.run(2)
+    if "n2" not in absent:
+        world.kill("n2")
+        world.run(3)
+    response = world.call("n1", PutRequest(b"late", b"v"), 10)
+    for name in ("n1", "n4"):
+        world.kill(name)
+    world.rejoin("n2", "n3")
+    if is_erased:
+        world.rejoin("n1", "n4", wipe=True)
+    world.run(8)
+    if isinstance(response, WriteResponse) and response.outcome == "ok":
+        for name in ("n2", "n3"):
+            assert isinstance(world.call(name, GetRequest(b"late")), Refusal)
+    assert (refusal is None) == (len(absent) == 1)
