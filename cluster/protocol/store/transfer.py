@@ -50,6 +50,7 @@ from cluster.protocol.membership.membership import Membership
 from cluster.protocol.messages import Fetch, FetchPage, Refusal
 from cluster.protocol.outbox import Outbox
 from cluster.protocol.records.versions import total_value_bytes as size_of
+from cluster.protocol.store.corrupt_copies import CorruptCopies
 from cluster.protocol.store.losses import Losses
 from cluster.protocol.store.placement import Placement
 from cluster.protocol.store.progress import (
@@ -130,6 +131,7 @@ class Transfers:
         self.holders = self.source.holders
         self.losses = Losses(out, members, placement)
         self.unread_holders = UnreadHolders(members, self.losses)
+        self.corrupt_copies = CorruptCopies(out, members, placement, self.losses)
         self.source.losses_of = self.losses.of
         self._transfers: dict[int, PartitionTransfer] = {}
         self._cancelled: set[int] = set()
@@ -176,6 +178,7 @@ class Transfers:
         self.holders.set_owners(self._placement.ring.owners)
         self.losses.merge(losses)
         self.unread_holders.restore(pending_losses)
+        self.corrupt_copies.load(self._records)
 
     def _load_progress(self, partition: int) -> StoredTransfer | None:
         """Load a partition's saved transfer state. Return None if there is none, if it is for
@@ -227,6 +230,7 @@ class Transfers:
             self.source.damaged.add(partition)
             self.receiving.add(partition)
             self._save_damage()
+        self.corrupt_copies.add(partition)
 
     def _save_damage(self) -> None:
         if writes := self.source.damage_disk_writes():
@@ -349,6 +353,7 @@ class Transfers:
             return
         self.holders.mark_filled(name)
         self.unread_holders.mark_returned((name, claim.disk))
+        self.corrupt_copies.on_peer_filled((name, claim.disk))
         if not self.receiving:
             self.holders.mark_filled(self._out.name)
 
@@ -356,6 +361,7 @@ class Transfers:
         """Update the holders of partitions after a change to a member's state or disk."""
         self.holders.on_member_updated(claim)
         self.unread_holders.review()
+        self.corrupt_copies.on_member_updated(claim, old)
         if old is None or claim.disk <= (old.disk or old.epoch):
             return
         self.source.on_disk_replaced(claim.name)

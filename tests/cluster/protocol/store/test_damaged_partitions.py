@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.protocol.inputs import AcceptLossCommand
 from cluster.protocol.messages import (
     DeleteRequest,
     Fetch,
@@ -21,6 +22,8 @@ from cluster.protocol.store.ring import partition_of
 from cluster.values.members import NodeId
 from tests.cluster.protocol.store.loss_trials import PARTITIONS, WrittenWorld
 from tests.support.scripted import KEY, OLD, B, C, D, ScriptedNode
+
+PAYMENT = b"payment"
 
 
 def with_corrupt_record() -> ScriptedNode:
@@ -88,7 +91,7 @@ def test_second_corruption_restarts_the_transfer():
 @pytest.mark.parametrize("size", [3, 5])
 def test_key_is_never_denied_while_its_intact_replica_is_absent(size):
     world = WrittenWorld(size, 3)
-    key = b"payment"
+    key = PAYMENT
     damaged, intact, stale = world.owners_of(partition_of(key, PARTITIONS))
     world.partition((damaged, intact), tuple(set(world.hosts) - {damaged, intact}))
     world.run(4)
@@ -122,3 +125,70 @@ def test_key_whose_replicas_are_all_corrupt_can_be_written_and_deleted(is_delete
     assert isinstance(response, WriteResponse)
     assert response.outcome == "ok"
     assert not world.reported()
+
+
+def with_fallback_write(damaged_role: str) -> tuple[WrittenWorld, str, str]:
+    """Return five nodes, of which one owner and one fallback node have stored `PAYMENT` while the
+    others are down. Also return the node with `damaged_role`, and then the other one.
+    """
+    world = WrittenWorld(5, 3)
+    owners = world.owners_of(partition_of(PAYMENT, PARTITIONS))
+    owner, fallback = owners[0], min(set(world.hosts) - set(owners))
+    for name in sorted(set(world.hosts) - {owner, fallback}):
+        world.kill(name)
+    world.run(4)
+    assert world.call(owner, PutRequest(PAYMENT, b"v")).outcome == "ok"
+    return (world, owner, fallback) if damaged_role == "owner" else (world, fallback, owner)
+
+
+def start_stopped_nodes(world: WrittenWorld) -> None:
+    world.rejoin(*sorted(set(world.hosts) - {node.name for node in world.live()}))
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.parametrize("first_known", ["both", "corruption", "erasure"])
+@pytest.mark.parametrize("damaged_role", ["owner", "fallback"])
+def test_corrupt_record_and_erased_disk_are_a_loss_of_a_fallback_write(damaged_role, first_known):
+    world, damaged, erased = with_fallback_write(damaged_role)
+    world.kill(erased)
+    if first_known == "erasure":
+        world.rejoin(erased, wipe=True)
+        world.run(2)
+        world.kill(erased)
+    corrupt(world, damaged, PAYMENT)
+    world.kill(damaged)
+    if first_known == "corruption":
+        world.rejoin(damaged)
+        world.run(2)
+        world.kill(damaged)
+    world.rejoin(damaged)
+    world.rejoin(erased, wipe=first_known != "erasure")
+    start_stopped_nodes(world)
+    world.settle()
+    assert world.reported() == {partition_of(PAYMENT, PARTITIONS)}
+    for name in world.hosts:
+        response = world.call(name, GetRequest(PAYMENT))  # A new owner can have fetched it in time.
+        assert isinstance(response, Refusal) or response.versions.siblings
+    world.call(damaged, AcceptLossCommand())
+    world.run(5)
+    assert not world.reported()
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.parametrize("damaged_role", ["owner", "fallback"])
+def test_corrupt_record_and_erased_disk_record_nothing_after_a_repair_in_between(damaged_role):
+    world, damaged, erased = with_fallback_write(damaged_role)
+    corrupt(world, damaged, PAYMENT)
+    world.kill(damaged)
+    start_stopped_nodes(world)
+    world.settle()
+    world.kill(erased)
+    world.rejoin(erased, wipe=True)
+    world.settle()
+    owner = world.owners_of(partition_of(PAYMENT, PARTITIONS))[1]
+    corrupt(world, owner, PAYMENT)
+    assert isinstance(world.call(owner, GetRequest(PAYMENT)), ReadResponse)
+    world.settle()
+    assert not any(node.transfers.losses.records for node in world.live())
