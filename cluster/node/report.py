@@ -174,6 +174,14 @@ class NodeStatusReporter(Struct):
             return None
         return losses.status_rows()
 
+    def _count_damaged_partitions(self) -> int:
+        """Count the partitions with a corrupt record, including one that a stale replica might have
+        replaced.
+        """
+        transfers = self.sources.transfers
+        unverified = transfers.source.damaged.union(transfers.corrupt_copies.relied_on)
+        return len(unverified | self.sources.lister.damaged_partitions())
+
     def snapshot(self) -> SnapshotTaken:
         """Return a snapshot of the node's complete state."""
         sources = self.sources
@@ -236,7 +244,7 @@ class NodeStatusReporter(Struct):
             rejoin_wait=sources.coordinator.admission.describe_wait(),
             refused_nodes=sources.protocols.refused_nodes(),
             unseen_members=sources.coordinator.reads.unseen_members(),
-            damaged_partitions=len(sources.lister.damaged_partitions()),
+            damaged_partitions=self._count_damaged_partitions(),
             version=VERSION,
             founders=self.config.architecture.founders,
             returned_empty=self._has_returned_empty(),
@@ -313,7 +321,7 @@ class NodeStatusReporter(Struct):
             rejoin_wait=sources.coordinator.admission.describe_wait(),
             refused_nodes=sources.protocols.refused_nodes(),
             unseen_members=sources.coordinator.reads.unseen_members(),
-            damaged_partitions=len(sources.lister.damaged_partitions()),
+            damaged_partitions=self._count_damaged_partitions(),
         )
         out.emit(report)
         out.options_warning = ""

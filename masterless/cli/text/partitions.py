@@ -16,7 +16,11 @@ from cluster.observe.state.assessment import assess
 from cluster.observe.state.data.coverage import most_common_ring, refuses_writes
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.nodes.agreement import is_live, member_agreement
-from cluster.observe.state.nodes.keepers import former_members
+from cluster.observe.state.nodes.keepers import (
+    former_members,
+    nodes_with_corrupt_records,
+    possible_holders,
+)
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.view.format import counted, joined, with_verb
@@ -199,6 +203,7 @@ def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...])
             if set(names) & set(loss.holders) and set(names) >= set(loss.awaited):
                 without_owner.update(loss.partitions)
     might_lose_all = not set(names).isdisjoint(assess(view, now).keepers)
+    might_have_copies = architecture == "masterless" and possible_holders(running) & set(names)
     return {
         "nodes": list(names),
         "might_lose_every_key": might_lose_all,
@@ -209,6 +214,7 @@ def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...])
         "partitions": ring.partitions,
         "without_owner": sorted(without_owner),
         "maybe_behind": behind,
+        "corrupt_on": nodes_with_corrupt_records(running) if might_have_copies else [],
         "of_ring": [len(on_ring), len(ring.members)],
         "quorum": quorum,
         "architecture": architecture,
@@ -273,6 +279,12 @@ def format_removal_preview(preview: dict[str, Any]) -> list[str]:
         lines.append(
             f"  LOST: {lost} of {preview['partitions']} partitions have no other replica. "
             "Their keys will be lost, except for those that other nodes stored as hints."
+        )
+    if corrupt_on := preview.get("corrupt_on"):
+        lines.append(
+            f"  AT RISK: {names} might have the only intact copy of a write, because "
+            f"{with_verb(corrupt_on, 'has', 'have')} a corrupt record. If a data directory still "
+            "exists, start its node instead."
         )
     if architecture == "failover":
         lines.append(

@@ -25,6 +25,13 @@ def absent_keepers(live: Sequence[NodeView]) -> tuple[NodeId, ...]:
     return tuple(sorted(awaited, key=natural_sort_key))
 
 
+def nodes_with_corrupt_records(live: Sequence[NodeView]) -> list[NodeId]:
+    """Return the nodes with an unrepaired corrupt record. Any absent member that isn't drained might
+    have the only intact copy, as an owner or as a fallback node.
+    """
+    return sorted((node.name for node in live if node.damaged_partitions), key=natural_sort_key)
+
+
 def possible_holders(live: Sequence[NodeView]) -> set[NodeId]:
     """Return the members that might have a write that the owners lack, according to any of their
     running peers.

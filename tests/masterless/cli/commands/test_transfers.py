@@ -11,8 +11,14 @@ import masterless
 from cluster.config import DEMO, ArchitectureConfig
 from cluster.observe.fold.fold import fold
 from cluster.observe.view.model import ClusterView
-from cluster.protocol.inputs import DrainCommand, ForgetCommand, SnapshotQuery, TransferCommand
-from cluster.protocol.messages import PutRequest, Refusal
+from cluster.protocol.inputs import (
+    DrainCommand,
+    ForgetCommand,
+    SnapshotQuery,
+    StopCommand,
+    TransferCommand,
+)
+from cluster.protocol.messages import GetRequest, PutRequest, Refusal
 from cluster.protocol.store.ring import PlanError
 from cluster.values.members import MemberState, NodeId
 from masterless.cli.text.partitions import (
@@ -27,6 +33,7 @@ from masterless.cli.text.partitions import (
     unread_transfers_warning,
 )
 from masterless.cli.text.status_report import build_status
+from tests.cluster.protocol.store.loss_trials import WrittenWorld
 from tests.cluster.protocol.store.test_transfers import loaded, running, slow
 from tests.masterless.cli.scenarios import view_of
 from tests.support.world import World
@@ -226,6 +233,25 @@ def test_forget_predicts_whether_nodes_behind_a_split_exit(
     world.run(20)
     assert prediction in text
     assert [world.hosts[name].running for name in gone] == [not exits] * len(gone)
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.parametrize("is_corrupt", [False, True])
+def test_forget_and_status_warn_of_the_only_intact_copy(is_corrupt: bool) -> None:
+    world, n2 = WrittenWorld(3, 3), NodeId("n2")
+    partition, key = world.keys[0]
+    world.call(n2, StopCommand())
+    world.run(3)
+    if is_corrupt:
+        world.hosts[NodeId("n1")].disk.try_corrupt_record(partition, key)
+        world.call("n1", GetRequest(key))  # The read repair might have used an older version.
+        world.run(1)
+    view = view_of(world)
+    preview = node_removal_preview(view, world.now, (n2,))
+    assert preview["corrupt_on"] == (["n1"] if is_corrupt else [])
+    for text in (format_removal_preview(preview), build_status(view, world.now)):
+        assert ("only intact cop" in str(text)) == is_corrupt
 
 
 def test_forget_under_a_master_rejects_founders() -> None:

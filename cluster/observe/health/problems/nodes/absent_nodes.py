@@ -22,7 +22,11 @@ from cluster.observe.state.nodes.agreement import (
     member_agreement,
 )
 from cluster.observe.state.nodes.diagnoses import ABSENT, passing_suspects
-from cluster.observe.state.nodes.keepers import drained_members, possible_holders
+from cluster.observe.state.nodes.keepers import (
+    drained_members,
+    nodes_with_corrupt_records,
+    possible_holders,
+)
 from cluster.observe.state.nodes.liveness import has_exited, liveness
 from cluster.observe.state.nodes.node_states import node_state, node_states
 from cluster.observe.state.nodes.removal import will_be_removed
@@ -359,7 +363,10 @@ def _might_have_only_copies(assessment: Assessment, lost: Sequence[NodeId]) -> b
     """Return whether a write that reached its quorum might be only on the lost nodes."""
     if assessment.keepers or not assessment.stranded.keys().isdisjoint(lost):
         return True
-    return len(_without_drained(assessment, lost)) >= assessment.write_quorum
+    holders = _without_drained(assessment, lost)
+    if holders and nodes_with_corrupt_records(assessment.live_nodes):
+        return True
+    return len(holders) >= assessment.write_quorum
 
 
 def _without_drained(assessment: Assessment, names: Sequence[NodeId]) -> list[NodeId]:
@@ -377,6 +384,8 @@ def _loss_warning(assessment: Assessment) -> str:
     """Return the predicate that describes the effect of giving up the data of an absent node."""
     if assessment.keepers:
         return "can lose every key"
+    if corrupt_on := nodes_with_corrupt_records(assessment.live_nodes):
+        return f"can lose the only intact copy of a record that is corrupt on {joined(corrupt_on)}"
     return "gives up every write that no other node has"
 
 

@@ -63,6 +63,10 @@ def check_blocked_changes(assessment: Assessment) -> Iterator[Finding]:
             subcode, subject = "transfer", f"The transfers to {node.name} wait"
         if names := sorted_nodes(awaited):
             text = f"{subject} for {joined(names)}"
+            if node.damaged_partitions:
+                text += (
+                    f", which might have the only intact copy of a corrupt record on {node.name}"
+                )
             yield info_finding("change-blocked", text, subcode=subcode, nodes=names)
 
 
