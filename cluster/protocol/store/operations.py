@@ -109,6 +109,8 @@ class Operation(Struct):
     """Nodes to contact next, in order."""
     readers: tuple[NodeId, ...] = ()
     """Nodes that were available when the read started. A node that returns later isn't queried."""
+    initial_replicas: int = 0
+    """Number of owners in the ring with which the read started."""
     primaries: int = 0
     """Number of nodes in `done` that own the partition, as opposed to fallback nodes."""
     complete_owner_responses: int = 0

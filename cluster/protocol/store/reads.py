@@ -135,6 +135,7 @@ class Reads:
         op.quorum = request.r or self._config.read_quorum
         op.primary_quorum = request.pr
         op.readers = self._placement.read_targets(op.partition)
+        op.initial_replicas = self._placement.ring.replicas
         needed = max(op.quorum, op.primary_quorum)
         if len(op.readers) < needed:
             detail = f"only {len(op.readers)} of {needed} required replicas are reachable"
@@ -301,6 +302,7 @@ class Reads:
         owner_responses = sum(node in op.values for node in ring.owners[op.partition])
         if owner_responses > op.complete_owner_responses:
             replicas = self._placement.replicas_before_evictions()
+        replicas = max(replicas, op.initial_replicas)  # A response can precede a ring change.
         return op.complete_owner_responses > replicas - self._write_quorum()
 
     def _write_quorum(self) -> int:

@@ -21,6 +21,7 @@ from tests.support.scripted import (
     DEAD,
     DELETED,
     KEY,
+    LEFT,
     NEW,
     OLD,
     REMOVED,
@@ -304,3 +305,15 @@ def test_late_quorum_after_an_incomplete_replica_also_waits_for_a_slow_owner():
     respond(node, read, OLD, D, C)
     respond(node, read, NEW, B)
     assert node.reply().versions == NEW
+
+
+def test_ring_that_shrinks_during_a_read_does_not_weaken_the_proof_of_absence():
+    node = ScriptedNode(members=(A, B, C, D))
+    node.ask(GetRequest(KEY))
+    respond(node, node.expect(ReplicaRead, B, C, D), EMPTY, D)
+    for name in (C, D):
+        node.mark(name, LEFT, draining=True)
+    node.update_ring()
+    node.mark(B, DEAD)
+    node.time_out_operations()
+    assert isinstance(node.reply(), Refusal)
