@@ -198,7 +198,7 @@ class ReplicaRules:
         if type(step.cause) is not ReplicaRead or self._history.has_wrong_options(step):
             return
         partition = step.cause.partition
-        is_complete = self._history.transfers.is_complete(step.name, partition)
+        is_complete = self._history.transfers.is_complete(step.name, partition, step.cause.key)
         self._require(
             value.receiving or is_complete or not value.owner,
             "incomplete-replica-counts",

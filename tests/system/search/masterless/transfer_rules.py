@@ -76,12 +76,14 @@ class TransferRules:
         world.on_effect[DrainProgressed].append(self._on_drain)
         world.on_effect[DrainEnded].append(self._on_drain)  # An empty node reports no progress.
 
-    def is_complete(self, name: str, partition: int) -> bool:
+    def is_complete(self, name: str, partition: int, key: bytes | None = None) -> bool:
         """Return whether a node owns a partition, has finished its transfer, and hasn't read a corrupt
-        record in it since.
+        record in it since. During the current input, only the record of `key` counts if it is given,
+        because a later message of that input can have found another one.
         """
         disk = self._world.hosts[name].disk
-        return self._partitions[disk][partition].is_complete and partition not in disk.found
+        has_found = partition in disk.found and (key is None or disk.is_corrupt(partition, key))
+        return self._partitions[disk][partition].is_complete and not has_found
 
     def has_asked_live_members(self, step: Step, partition: int) -> bool:
         """Return whether a node's current transfer has received a last page from each live member."""
