@@ -184,7 +184,9 @@ def test_wiped_nodes_get_a_harmless_step_first(monkeypatch, capsys, is_n5_down: 
     status = simulation.status()
     printed, _ = printed_advice(monkeypatch, capsys, status.view, status.at)
     expected = ["To bring n5"] * is_n5_down + ["Check the mounts"]
-    assert any(step.startswith("If the old") for step in printed[len(expected) :])
+    reasons = json.loads(status.to_json())["reasons"]
+    (loss,) = (reason for reason in reasons if reason["subcode"] == "replicas-lost")
+    assert [step.split()[0] for step in loss["steps"]] == ["look", "if", "once", "to"]
     assert [" ".join(step.split()[:3]) for step in printed[: len(expected)]] == expected
 
 
