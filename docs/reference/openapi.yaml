@@ -1360,9 +1360,9 @@ paths:
       operationId: runCommand
       summary: Change the membership of the cluster, control a partition transfer, or hold timers.
       description: '`leave` responds when the node has left, and has no time limit. `undrain` cancels a drain or
-        a leave. A drained node returns 409 for `undrain` unless an owner responds. The demo uses `hold`, which
-        requires `--allow-faults`. A hold affects only this node, and is never stored. It expires after the node
-        has run for 15 seconds, unless the command is repeated.'
+        a leave. A drained node returns 409 for `undrain` unless W owners respond. The demo uses `hold`, which requires
+        `--allow-faults`. A hold affects only this node, and is never stored. It expires after the node has run
+        for 15 seconds, unless the command is repeated.'
       security:
       - token:
         - admin
