@@ -283,7 +283,8 @@ def test_split_overload_and_failing_room_fire(
                 pool.enter_context(socket.create_connection((host, int(port))))
             prometheus.expect("NodeNotReady")
             for address in cluster.addresses:
-                assert masterless.main(["status", address, "--json"]) == 1
+                expected = 3 if address == cluster.address("n2") else 1
+                assert masterless.main(["status", address, "--json"]) == expected
                 assert "overload" in capsys.readouterr().out
         prometheus.expect()
         room = ("room", cluster.address("n1"), "party")
