@@ -234,9 +234,14 @@ class Assessment(Struct, frozen=True, kw_only=True):
 
     @property
     def has_lost_data(self) -> bool:
+        """Whether acknowledged writes are lost, or might be lost with an erased disk."""
+        return self.is_loss_certain or bool(self.wiped or self.lost_partitions)
+
+    @property
+    def is_loss_certain(self) -> bool:
         if self.has_lost_every_disk or self.lost_own_writes:
             return True
-        return bool(self.lost_writes or self.discarded_writes or self.wiped or self.lost_partitions)
+        return bool(self.lost_writes or self.discarded_writes or self.certainly_lost)
 
     @property
     def is_all_data_reachable(self) -> bool:

@@ -122,3 +122,13 @@ def test_incidents_command_reports_a_recovery_only_if_the_data_is_back(replicas:
     text = "\n".join(incidents_text(build_incidents_document(history, played.scene.now)))
     assert ("recovered" in text) == (not played.missing)
     assert (f"{played.missing} partitions missing" in text) == bool(played.missing)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("wiped", "is_certain"), [("n1 n2", False), ("n1 n2 n3", True)])
+def test_overview_calls_a_loss_certain_only_if_every_replica_is_gone(wiped, is_certain) -> None:
+    steps = [f"{verb} {name}" for verb in ("wipe", "start") for name in wiped.split()]
+    scene = play(*steps, 40, replicas=3).scene
+    text = screen_text("overview", scene)
+    assert ("Some keys were only on" in text) == is_certain
+    assert ("Some keys might be lost" in text) != is_certain

@@ -118,7 +118,9 @@ def lost_data(moment: Moment) -> Caption | None:
         return caption("split brain", "bad", (first, SPLIT_BRAIN_RULE)).stating(discarded)
     if not assessment.has_lost_data:
         return None
-    first = "Some keys were only on disks that are now empty."
+    first = "Some keys might be lost with the emptied disks."
+    if assessment.is_loss_certain:
+        first = "Some keys were only on disks that are now empty."
     second = "A key survives only while one replica does."
     return caption("replica", "bad", (first, second)).about("wiped")
 

@@ -153,8 +153,10 @@ def _status(scene: Scene, audit: WritesAudited) -> tuple[TextVariants, ColourRol
         variants = [f"{glyphs.no} {', '.join(texts)}" for texts in (located, parts, parts[:1])]
         return variants, "bad" if audit.lost or audit.missing else "warn"
     assessment = assess(view, scene.now)
-    if assessment.has_lost_data:
+    if assessment.is_loss_certain:
         return [f"{glyphs.no} data was lost"], "bad"
+    if assessment.has_lost_data:
+        return [f"{glyphs.no} data might be lost", f"{glyphs.no} possible loss"], "bad"
     if assessment.unreachable:
         return ["some data is unreachable"], "warn"
     if gap := audit_gap(view):
