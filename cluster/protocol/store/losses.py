@@ -133,12 +133,21 @@ class Losses:
         elif awaited and present + forgotten + len(awaited) >= loss.needed:
             state = "unreachable"
         holders = _sorted_names(name for name, _ in loss.outstanding)
-        started_empty = loss.started_empty
+        started_empty = self._has_started_empty(loss)
         if started_empty and present and state != "returning":
             # Fewer than N missing holders can't have had every replica.
             is_refilled = len(loss.holders) - present < self._placement.ring.replicas
             started_empty = False if is_refilled else None
         return LostPartitions((), state, holders, _sorted_names(awaited), started_empty)
+
+    def _has_started_empty(self, loss: Loss) -> bool | None:
+        """Return `Loss.started_empty`. If an earlier release has stored the record, infer an empty start
+        from a loss that lasts only while N holders are missing.
+        """
+        if loss.started_empty is not None or self._out.config.architecture.kind == "failover":
+            return loss.started_empty
+        fewest_missing = len(loss.holders) - loss.needed + 1
+        return True if fewest_missing >= self._placement.replicas_before_evictions() else None
 
     # --- creating and merging records ---------------------------------------------------------
 
