@@ -7,6 +7,7 @@ import pytest
 from cluster.lab.cluster import replication_factor_for
 from cluster.lab.processes import NodeLaunchOptions
 from cluster.values.members import Address, NodeId
+from tests.compat.support import started
 
 
 @pytest.mark.parametrize(("nodes", "copies"), [(1, 1), (2, 3), (3, 3), (5, 3)])
@@ -17,3 +18,12 @@ def test_only_a_single_node_cluster_uses_one_replica(nodes: int, copies: int) ->
     ).command_line()
     configured = int(start[start.index("--replicas") + 1]) if "--replicas" in start else 3
     assert configured == copies
+
+
+@pytest.mark.slow
+@pytest.mark.real
+def test_one_node_of_a_larger_cluster_keeps_the_number_of_replicas(tmp_path) -> None:
+    for count in (2, 1):
+        with started(count, "up", count, "--json", "--data", tmp_path) as (node, *_):
+            ring = node.json("/snapshot")["payload"]
+            assert ring["write_quorum"] == 2
