@@ -187,7 +187,10 @@ def _set_loss_or_delay(fault: FaultAction, view: ClusterView, now: int) -> ExitS
     missed = MissedNodes()
     for name in fault.nodes or view.nodes:
         node = view.nodes[name]
-        if has_no_process(view, name, now):
+        is_down = has_no_process(view, name, now)
+        if is_down and fault.nodes and fault.amount:
+            missed.add([name], "not running", "failed")
+        elif is_down:
             say(f"{name}: skipped, because it isn't running")
         elif not node.connected:
             missed.add_unread([name])

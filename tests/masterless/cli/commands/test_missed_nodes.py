@@ -108,6 +108,7 @@ def test_faults(nodes: Nodes) -> None:
     nodes.processes["n3"].kill()
     nodes.wait_until_dead("n3")
     wait_until(lambda: nodes.run("fault heal --everywhere --at {n1}") == 0)
+    assert nodes.run("fault slow n3 5ms --at {n1}") == 1
 
 
 def test_pipelines(nodes: Nodes) -> None:
