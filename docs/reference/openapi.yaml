@@ -1183,7 +1183,8 @@ paths:
         required: true
       responses:
         '200':
-          description: The pipeline was started.
+          description: This node has accepted the definition, and spreads it to the other nodes. `GET /flows` shows
+            whether a node runs its stage.
           content:
             application/json:
               schema:
@@ -1235,7 +1236,8 @@ paths:
           type: string
       responses:
         '200':
-          description: The pipeline was stopped.
+          description: This node has stopped the pipeline. Each other node stops it when the request has spread
+            to that node, which a network split delays.
           content:
             application/json:
               schema:

@@ -182,14 +182,14 @@ operations:
     summary: Start a pipeline.
     body: {text: The request body is the definition of the pipeline., schema: Pipeline}
     responses:
-      200: {text: The pipeline was started., schema: Done}
+      200: {text: "This node has accepted the definition, and spreads it to the other nodes. `GET /flows` shows whether a node runs its stage.", schema: Done}
     errors: [bad flow, no such member, flow runs, too many flows]
   DELETE /flows/NAME:
     id: stopPipeline
     summary: Stop a pipeline on all nodes.
     parameters: [flow]
     responses:
-      200: {text: The pipeline was stopped., schema: Done}
+      200: {text: "This node has stopped the pipeline. Each other node stops it when the request has spread to that node, which a network split delays.", schema: Done}
     errors: [bad name, no such flow]
   GET /snapshot:
     id: getSnapshot
