@@ -322,7 +322,7 @@ class Drain:
             self._number += 1
             owner.number = self._number
             owner.asked = tuple(sorted(assignments.get(name, ())))
-            poll = DrainAsk(owner.number, owner.asked)
+            poll = DrainAsk(owner.number, owner.asked, is_undo=bool(withdrawal))
             self._out.send(name, self._members.address(name), "stream", poll, claims=withdrawal)
 
     def _partitions_by_new_owner(self) -> dict[NodeId, list[int]]:
@@ -435,8 +435,11 @@ class Drain:
             if not error and sender in self._members.claims:
                 self._members.send(sender, answer)
 
-        # The poll can have withdrawn a completion, which this node must still know after a crash.
-        self._out.persist((), send_answer)
+        # A response that waits for a slow disk can be outdated by the next poll, so only an undo waits.
+        if request.is_undo:
+            self._out.persist((), send_answer)
+        else:
+            self._members.send(sender, answer)
 
 
 class GracefulLeave:
