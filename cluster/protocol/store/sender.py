@@ -18,6 +18,7 @@ from cluster.protocol.membership.membership import Membership
 from cluster.protocol.messages import Fetch, FetchPage
 from cluster.protocol.outbox import Outbox
 from cluster.protocol.records.versions import Record
+from cluster.protocol.store.corrupt_copies import CorruptCopies
 from cluster.protocol.store.placement import Placement
 from cluster.protocol.store.ring import Ring
 from cluster.util.undecodable import decode_or_none
@@ -50,12 +51,14 @@ class TransferSource:
         members: Membership,
         placement: Placement,
         records: Records,
+        corrupt_copies: CorruptCopies,
     ) -> None:
         self._out = out
         self._config = config
         self._members = members
         self._placement = placement
         self._records = records
+        self._corrupt_copies = corrupt_copies
         self.complete: set[int] = set(range(placement.ring.partitions))
         """Partitions that this node owns and has completely."""
         self.damaged: set[int] = set()
@@ -81,6 +84,12 @@ class TransferSource:
         if self.damaged == self._load_damaged():
             return ()
         return (PutMeta(DAMAGED_KEY, msgspec.msgpack.encode(sorted(self.damaged))),)
+
+    def might_lack_corrupt_write(self, partition: int) -> bool:
+        """Return whether a corrupt record on this node might have had a write that no transfer has
+        restored. That remains so after the partition has moved to other owners.
+        """
+        return partition in self.damaged or partition in self._corrupt_copies.relied_on
 
     def mark_all_incomplete(self) -> None:
         """Mark every partition as incomplete, because this node might have missed writes."""
@@ -157,6 +166,6 @@ class TransferSource:
             disk=self._members.own_claim.disk,
             holders=() if refused else self.holders.of(partition),
             losses=self.losses_of(partition),
-            is_damaged=partition in self.damaged,
+            is_damaged=self.might_lack_corrupt_write(partition),
         )
         self._members.send(requester, page)

@@ -127,11 +127,11 @@ class Transfers:
         self._placement = placement
         self._records = records
         self._replica = replica
-        self.source = TransferSource(out, config, members, placement, records)
-        self.holders = self.source.holders
         self.losses = Losses(out, members, placement)
         self.unread_holders = UnreadHolders(members, self.losses)
         self.corrupt_copies = CorruptCopies(out, members, placement, self.losses)
+        self.source = TransferSource(out, config, members, placement, records, self.corrupt_copies)
+        self.holders = self.source.holders
         self.source.losses_of = self.losses.of
         self._transfers: dict[int, PartitionTransfer] = {}
         self._cancelled: set[int] = set()
@@ -744,7 +744,7 @@ class Transfers:
 
     def _damaged_replicas(self, transfer: PartitionTransfer) -> set[NodeId]:
         names = transfer.damaged_sources - transfer.merged
-        if transfer.partition in self.source.damaged:
+        if self.source.might_lack_corrupt_write(transfer.partition):
             names.add(self._out.name)
         return names
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import count
+
 import pytest
 
 from cluster.protocol.inputs import AcceptLossCommand
@@ -110,6 +112,38 @@ def test_key_is_never_denied_while_its_intact_replica_is_absent(size):
     response = world.call(stale, GetRequest(key))
     assert isinstance(response, ReadResponse)
     assert [sibling.value for sibling in response.versions.siblings] == [b"v"]
+
+
+def test_former_owner_reports_its_corrupt_record_to_a_new_owner():
+    node = ScriptedNode(D)
+    node.store(OLD)
+    assert node.disk.try_corrupt_record(0, KEY)
+    node.receive(B, Fetch(1, 0, node.core.placement.ring.digest, b""))
+    assert node.expect(FetchPage, B).is_damaged
+
+
+@pytest.mark.slow
+@pytest.mark.long
+def test_key_is_never_denied_after_a_join_takes_the_partition_from_its_corrupt_replica():
+    world = WrittenWorld(3, 3)
+    larger_ring = WrittenWorld(4, 3).live()[0].placement.ring
+    partition = next(p for p, owners in enumerate(larger_ring.owners) if "n4" in owners)
+    key = next(k for n in count() if partition_of(k := b"payment%d" % n, PARTITIONS) == partition)
+    (damaged,) = set(world.hosts) - set(larger_ring.owners[partition])
+    intact, stale = sorted(set(world.hosts) - {damaged})
+    world.kill(stale)
+    assert world.call(damaged, PutRequest(key, b"v")).outcome == "ok"
+    world.run(0.1)
+    corrupt(world, damaged, key)
+    world.kill(intact)
+    world.kill(damaged)
+    world.start(damaged, (stale,))
+    world.rejoin(stale, "n4")
+    for _ in range(20):  # The ring removes the intact replica in this time.
+        world.run(1)
+        response = world.call(stale, GetRequest(key))
+        assert isinstance(response, Refusal) or response.out_of_reach
+    assert world.reported() == {partition}
 
 
 @pytest.mark.slow
