@@ -196,6 +196,19 @@ def test_undo_waits_until_two_owners_have_learned_that_the_completion_is_withdra
     assert node.members.own_claim.on_ring
 
 
+def test_owner_responds_to_an_undo_only_when_its_disk_has_stored_it():
+    drained = announcing_completion()
+    drained.sends(DrainAsk)
+    drained.ask(DrainCommand(False))
+    undo, *_ = drained.messages(DrainAsk)
+    owner = ScriptedNode()
+    with owner.slow_disk():
+        owner.receive(B, undo)
+        owner.receive(C, DrainAsk(7, ()))
+        assert owner.recipients(DrainAnswer) == [C]
+    assert owner.recipients(DrainAnswer) == [B]
+
+
 @pytest.mark.parametrize("drained", [announcing_completion, restarted_after_completion])
 def test_undo_is_refused_if_no_owner_responds(drained):
     node = drained()
