@@ -8,6 +8,7 @@ from random import Random
 
 from cluster.config import MS, SECOND
 from cluster.protocol.records.versions import has_value
+from cluster.sim.simulator import EPOCH_US
 from tests.system.search.disk import SmallDisk
 from tests.system.search.faults import Fault, Injection, Target
 from tests.system.search.masterless.operator import Operator
@@ -102,7 +103,10 @@ class DiskOperator(Operator):
         def restore_when_outdated() -> None:
             if world.host(name).disk is not original or name not in self.expected:
                 return
-            if world.now < restored_by and not self._has_reaped_key_of(copy):
+            # Only the clock tells the boot of a copy from the previous boot.
+            has_just_booted = world.now < (original.epoch + 1) * EPOCH_US
+            is_due = world.now >= restored_by or self._has_reaped_key_of(copy)
+            if has_just_booted or not is_due:
                 world.after(POLL_US, restore_when_outdated)
                 return
             if target.rng.random() < 0.7:
