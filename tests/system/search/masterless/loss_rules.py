@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from cluster.config import MS, SECOND
 from cluster.facts.node import PartitionFilled
 from cluster.protocol.effects import Emit
+from cluster.protocol.inputs import Booted
 from cluster.protocol.messages import ReadResponse, WriteResponse
 from cluster.protocol.records.versions import was_ever_written
 from cluster.sim.clients.keys import KeyOperation
@@ -38,6 +39,8 @@ class LossRules:
         """The partition, the holders and the serial number of each loss so far."""
         self._repaired_count = 0
         """Number of erased disks and corrupt records that the cluster has repaired."""
+        self._restarted_blank: set[str] = set()
+        """The nodes that stopped before their first commit. To peers, their disks look erased."""
         history.clients.listeners.append(self)
         self._world.step_watchers.append(self._on_step)
         self._note_repairs()
@@ -95,7 +98,8 @@ class LossRules:
         )
 
     def _needless_losses(self) -> list[Loss]:
-        if len({loss.node for loss in self._faults.losses}) < self._history.options.write_quorum:
+        emptied = self._restarted_blank.union(loss.node for loss in self._faults.losses)
+        if len(emptied) < self._history.options.write_quorum:
             return self._open_losses()
         in_use = {
             (node.name, node.members.own_claim.disk) for node in self._cluster.running_nodes()
@@ -126,6 +130,8 @@ class LossRules:
             self._repaired_count = len(self._faults.losses)
 
     def _on_step(self, step: Step) -> None:
+        if type(step.cause) is Booted and step.cause.last_epoch and not step.cause.commits:
+            self._restarted_blank.add(step.name)
         for loss in step.host.node.transfers.losses.records:
             identity = loss.partition, loss.holders, loss.serial
             if loss.is_open and identity not in self._known:
