@@ -17,6 +17,9 @@ the round, and `ReapingWaited` names that member. When all members have confirme
 older value, and `ReapedKeys` filters any write that is still in flight. Each member then deletes
 the record, unless the record has changed since the confirmation.
 
+An owner that confirms without a record stores the tombstone. Otherwise, `ReapedKeys` would filter it
+from every repair, and the owners would differ for as long as another member refuses the rounds.
+
 A backup can still have an older value. Each confirmation therefore has the member's commit count, which
 the nodes store in place of the tombstones (`cluster.protocol.membership.disks`).
 
@@ -40,7 +43,7 @@ from msgspec.structs import replace
 
 from cluster.config import ReapConfig
 from cluster.facts.node import ReapingWaited, TombstonesReaped
-from cluster.protocol.effects import DiskWrite, DropRecord, PutMeta, Records
+from cluster.protocol.effects import DiskWrite, DropRecord, PutMeta, PutRecord, Records
 from cluster.protocol.membership.membership import Membership
 from cluster.protocol.messages import (
     Partition,
@@ -386,6 +389,7 @@ class Reaper:
     def _vote_on_proposal(self, proposal: ReapAsk, proposer: NodeId) -> None:
         agreed: list[int] = []
         mismatched: list[int] = []
+        missing: list[DiskWrite] = []
         has_all_members = set(self._members_with_data()) <= {*proposal.members, self._out.name}
         if has_all_members and not self._members.replaced.member_names():
             busy_keys = {op.request.key for op in self._operations.open.values()}
@@ -402,13 +406,15 @@ class Reaper:
                     stored = versions if record is None else merge(record.versions, versions)
                     self._reaped_keys.put(proposal.partition, key, stored)
                     agreed.append(index)
+                    if record is None and self._placement.owns(proposal.partition):
+                        missing.append(PutRecord(proposal.partition, key, Record(versions)))
         answer = ReapAnswer(proposal.number, tuple(agreed), tuple(mismatched))
         if not agreed:
             self._respond(proposer, answer)
             return
         # The entries must be on disk before the proposer relies on the confirmation.
         self._out.persist(
-            (self._reaped_keys.to_disk_write(),),
+            (self._reaped_keys.to_disk_write(), *missing),
             lambda refused: None if refused else self._respond(proposer, answer),
         )
 

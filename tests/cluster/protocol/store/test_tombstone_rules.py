@@ -64,6 +64,15 @@ def vote(node: ScriptedNode, proposal: ReapAsk = PROPOSAL) -> ReapAnswer:
     return node.expect(ReapAnswer, B)
 
 
+@pytest.mark.parametrize(("name", "kept"), [(A, DELETED), (E, EMPTY)])
+def test_owner_without_the_record_stores_the_tombstone_until_the_commit(name, kept):
+    node = ScriptedNode(name)
+    assert vote(node, ReapAsk(7, 0, MEMBERS, ROWS)).agreed == (0,)
+    assert node.stored() == kept
+    node.receive(B, ReapCommit(0, ROWS))
+    assert node.stored() == EMPTY
+
+
 @pytest.mark.parametrize(("name", "periods"), [(A, 1), (B, 2), (E, 4)])
 def test_owners_propose_in_order_one_grace_period_apart(name, periods):
     node = ScriptedNode(name)
@@ -234,8 +243,8 @@ def test_reaped_key_keeps_only_the_receipts_of_repeated_writes():
 
 def test_confirmation_of_a_failed_round_does_not_erase_the_close_of_a_room():
     closed = replace(DELETED, siblings=(replace(DELETED.siblings[0], content_type="closed-room"),))
-    node = ScriptedNode(members=OWNERS)
-    assert vote(node, ReapAsk(7, 0, OWNERS, ((KEY, closed),))).agreed == (0,)
+    node = ScriptedNode(E)
+    assert vote(node, ReapAsk(7, 0, MEMBERS, ((KEY, closed),))).agreed == (0,)
     node.store(OLD)
     assert node.stored() == EMPTY
     node.store(version(1, b"a checkpoint of an instance that has missed the close", "other"))
