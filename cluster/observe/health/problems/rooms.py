@@ -86,6 +86,8 @@ class RoomsHealth(Struct, frozen=True):
     """Names of the rooms that no node serves."""
     waited_us: int = 0
     """Longest downtime among the `waiting` rooms, in microseconds."""
+    is_wait_known: bool = True
+    """Whether the start of each downtime is known. If it isn't, `waited_us` exceeds every limit."""
 
     @property
     def healthy(self) -> bool:
@@ -115,7 +117,7 @@ def _check_all_rooms(view: ClusterView, now: int) -> RoomsHealth:
     twice: list[RoomView] = []
     failed: list[str] = []
     waiting: list[str] = []
-    longest = 0
+    stopped_at: list[int] = []
     for name in rooms.by_name if down else rooms.irregular:
         room = rooms.by_name[name]
         if name not in rooms.irregular and not any(each.node in down for each in room.instances):
@@ -128,10 +130,16 @@ def _check_all_rooms(view: ClusterView, now: int) -> RoomsHealth:
             failed.append(room.name)
         else:
             waiting.append(room.name)
-            longest = max(longest, now - _room_down_since_us(view, room))
+            stopped_at.append(_room_down_since_us(view, room))
     running = sum(1 for name, count in rooms.instance_counts.items() if count and alive.get(name))
     return RoomsHealth(
-        len(rooms.by_name), running, tuple(twice), tuple(failed), tuple(waiting), longest
+        len(rooms.by_name),
+        running,
+        tuple(twice),
+        tuple(failed),
+        tuple(waiting),
+        waited_us=now - min([now, *stopped_at]),
+        is_wait_known=all(stopped_at),
     )
 
 
@@ -146,7 +154,7 @@ def _is_merging_after_heal(assessment: Assessment) -> bool:
 
 
 def _room_down_since_us(view: ClusterView, room: RoomView) -> int:
-    """Return the time at which a room stopped being served."""
+    """Return the time at which a room stopped being served, or 0 if it is unknown."""
     since = room.since
     for instance in room.instances:
         if instance.state == "serving":
@@ -271,10 +279,12 @@ def _finished_recovery_finding(recovery: RoomsRecovery) -> Finding:
 
 
 def _down_rooms_finding(check: RoomsHealth) -> Finding:
-    subject = counted(len(check.waiting), "room has", "rooms have")
     subcode = "overdue" if check.waited_us >= TOO_LONG_US else ""
-    age = duration(check.waited_us)
-    return info_finding("rooms-waiting", f"{subject} been down for {age}", subcode=subcode)
+    text = f"{counted(len(check.waiting), 'room is', 'rooms are')} down"
+    if check.is_wait_known:
+        subject = counted(len(check.waiting), "room has", "rooms have")
+        text = f"{subject} been down for {duration(check.waited_us)}"
+    return info_finding("rooms-waiting", text, subcode=subcode)
 
 
 _rooms = family(check_room_service, "info", screen="rooms")

@@ -29,7 +29,7 @@ from cluster.observe.details.room_lanes import locate_room
 from cluster.observe.fold.events import RoomEvent
 from cluster.observe.fold.fold import describe_fact, fold
 from cluster.observe.health.findings import health_findings
-from cluster.observe.health.problems.rooms import check_rooms
+from cluster.observe.health.problems.rooms import check_rooms, room_health_findings
 from cluster.observe.health.verdict import verdict
 from cluster.observe.view.model import LAB, ClusterView
 from cluster.observe.view.rooms import BurstKind, RoomEventBurst
@@ -185,6 +185,15 @@ def test_rooms_of_a_suspect_silent_node_wait_from_its_last_report() -> None:
     found = check_rooms(replace(view, nodes={N1: quiet, **others}), later)
     assert found.waiting
     assert found.waited_us == 4 * SECOND
+
+
+def test_room_that_stopped_at_an_unknown_time_has_no_downtime_in_its_message() -> None:
+    view = view_at(CALM, fallen)
+    name, room = next(iter(view.rooms.by_name.items()))
+    by_name = {name: replace(room, instances=(), since=0)}
+    rooms = replace(view.rooms, by_name=by_name, irregular=frozenset(by_name))
+    (finding,) = room_health_findings(replace(view, rooms=rooms), CALM)
+    assert (finding.subcode, finding.impact) == ("overdue", "1 room is down")
 
 
 @pytest.mark.slow
