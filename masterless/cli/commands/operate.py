@@ -122,7 +122,7 @@ def transfers_command(args: argparse.Namespace) -> ExitStatus:
 
 def plan_command(args: argparse.Namespace) -> ExitStatus:
     """Print how data would move if nodes joined or were drained. Return exit status 1 if the change
-    would reduce the number of replicas, would be refused, or would wait for a node.
+    would reduce the number of replicas, would be refused, or needs a node that can't store data.
     """
     from cluster.protocol.store.ring import PlanError
     from cluster.values.members import NodeId

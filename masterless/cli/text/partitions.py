@@ -152,8 +152,8 @@ def receiver_warnings(view: ClusterView, now: int, plan: RingPlan) -> list[str]:
             problem = f"The disk of {node.name} {'is full' if node.disk_full else 'rejects writes'}"
         else:
             continue
-        transfer = f"the transfer of {counted(share.gains, 'partition replica')} to {node.name}"
-        warnings.append(f"{problem}, so {transfer} would wait.")
+        partitions = counted(share.gains, "partition")
+        warnings.append(f"{problem}, so {partitions} would lack a replica until it recovers.")
     return warnings
 
 
