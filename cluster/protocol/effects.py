@@ -165,6 +165,13 @@ class ClusterRooms(Struct, frozen=True):
     """Members that responded, including this node and members without rooms."""
 
 
+class UnreachableStages(Struct, frozen=True):
+    """The response to the start or the stop of a pipeline, if a stage's node isn't known to be alive."""
+
+    nodes: tuple[NodeId, ...]
+    """The nodes that receive the change only when they are reachable again."""
+
+
 class KnownPipelines(Struct, frozen=True):
     """The pipelines that a node knows about, and the state of the stages that it runs."""
 
@@ -184,6 +191,7 @@ Response = (
     | RoomJob
     | WorkerNotice
     | KnownPipelines
+    | UnreachableStages
     | Refusal
     | Fact
     | BroadcastItem

@@ -1183,12 +1183,12 @@ paths:
         required: true
       responses:
         '200':
-          description: This node has accepted the definition, and spreads it to the other nodes. `GET /flows` shows
-            whether a node runs its stage.
+          description: This node has accepted the definition, and has sent it to the nodes that it can reach. `GET
+            /flows` shows whether a node runs its stage.
           content:
             application/json:
               schema:
-                $ref: '#/components/schemas/Done'
+                $ref: '#/components/schemas/PipelineChange'
         '400':
           description: 'The request failed. Error codes: `bad flow`.'
           content:
@@ -1236,12 +1236,11 @@ paths:
           type: string
       responses:
         '200':
-          description: This node has stopped the pipeline. Each other node stops it when the request has spread
-            to that node, which a network split delays.
+          description: This node has stopped the pipeline, and has sent the request to the nodes that it can reach.
           content:
             application/json:
               schema:
-                $ref: '#/components/schemas/Done'
+                $ref: '#/components/schemas/PipelineChange'
         '400':
           description: 'The request failed. Error codes: `bad name`.'
           content:
@@ -2191,6 +2190,20 @@ components:
         done:
           type: boolean
           description: This field is always true.
+      required:
+      - done
+    PipelineChange:
+      type: object
+      properties:
+        done:
+          type: boolean
+          description: Whether this node considers every node of the pipeline alive.
+        unreachable:
+          type: array
+          items:
+            type: string
+          description: The nodes of the pipeline that receive the change only when they are reachable again, if
+            `done` is false.
       required:
       - done
     Health:

@@ -182,14 +182,14 @@ operations:
     summary: Start a pipeline.
     body: {text: The request body is the definition of the pipeline., schema: Pipeline}
     responses:
-      200: {text: "This node has accepted the definition, and spreads it to the other nodes. `GET /flows` shows whether a node runs its stage.", schema: Done}
+      200: {text: "This node has accepted the definition, and has sent it to the nodes that it can reach. `GET /flows` shows whether a node runs its stage.", schema: PipelineChange}
     errors: [bad flow, no such member, flow runs, too many flows]
   DELETE /flows/NAME:
     id: stopPipeline
     summary: Stop a pipeline on all nodes.
     parameters: [flow]
     responses:
-      200: {text: "This node has stopped the pipeline. Each other node stops it when the request has spread to that node, which a network split delays.", schema: Done}
+      200: {text: "This node has stopped the pipeline, and has sent the request to the nodes that it can reach.", schema: PipelineChange}
     errors: [bad name, no such flow]
   GET /snapshot:
     id: getSnapshot
@@ -410,6 +410,9 @@ schemas:
     in_force: ["[string]", Descriptions of the faults that are now active on the node.]
   Done:
     done: [boolean, This field is always true.]
+  PipelineChange:
+    done: [boolean, "Whether this node considers every node of the pipeline alive."]
+    unreachable: ["[string]?", "The nodes of the pipeline that receive the change only when they are reachable again, if `done` is false."]
   Health:
     ok: [boolean, This field is always true.]
     name: [string, The name of the node.]

@@ -21,7 +21,7 @@ from cluster.config import FlowConfig
 from cluster.facts.node import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
 from cluster.node.streams.pipeline import PipelineRegistry, spec_error_message
 from cluster.node.streams.stage import PipelineStage, StageWorker, WaitingItem
-from cluster.protocol.effects import KnownPipelines
+from cluster.protocol.effects import KnownPipelines, UnreachableStages
 from cluster.protocol.inputs import (
     FlowRequest,
     PipelinesQuery,
@@ -62,7 +62,9 @@ class Pipelines:
 
     # --- client requests ----------------------------------------------------------------------
 
-    def handle_request(self, request: FlowRequest) -> KnownPipelines | Refusal | None:
+    def handle_request(
+        self, request: FlowRequest
+    ) -> KnownPipelines | UnreachableStages | Refusal | None:
         """Handle a request to start, stop or list pipelines."""
         match request:
             case PipelinesQuery():
@@ -73,12 +75,11 @@ class Pipelines:
                 return KnownPipelines(self.registry.all(), rows)
             case StartPipelineCommand(spec):
                 known = self.registry.get(spec.name)
-                refusal = self._validate(spec, known)
-                if refusal is None:
-                    self._announce_and_apply_spec(
-                        FlowEntry(spec, self._next_version(known), self._out.name)
-                    )
-                return refusal
+                if refusal := self._validate(spec, known):
+                    return refusal
+                return self._announce_and_apply_spec(
+                    FlowEntry(spec, self._next_version(known), self._out.name)
+                )
             case StopPipelineCommand(name):
                 known = self.registry.get(name)
                 if known is None or known.stopped:
@@ -86,10 +87,9 @@ class Pipelines:
                         404, "no such flow", f"no pipeline named {name[:32]!r} is running"
                     )
                 version = self._next_version(known)
-                self._announce_and_apply_spec(
+                return self._announce_and_apply_spec(
                     FlowEntry(known.spec, version, self._out.name, stopped=True)
                 )
-                return None
 
     def _next_version(self, existing: FlowEntry | None) -> int:
         return max(self._out.now, existing.version + 1 if existing is not None else 1)
@@ -117,10 +117,13 @@ class Pipelines:
             return Refusal(503, "too many flows", limit)
         return None
 
-    def _announce_and_apply_spec(self, entry: FlowEntry) -> None:
+    def _announce_and_apply_spec(self, entry: FlowEntry) -> UnreachableStages | None:
         for name in self._members.peers(MemberState.SUSPECT):
             self._send(name, FlowAnnouncement((entry,)))
         self._apply_if_newer(entry)
+        reachable = {self._out.name, *self._members.peers(MemberState.ALIVE)}
+        unreachable = {stage.node for stage in entry.spec.stages} - reachable
+        return UnreachableStages(tuple(sorted(unreachable))) if unreachable else None
 
     # --- starting and stopping stages ---------------------------------------------------------
 

@@ -23,7 +23,12 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import asdict
 
-from cluster.protocol.effects import KnownPipelines, PerSubscriberPublishResult, TopicHistory
+from cluster.protocol.effects import (
+    KnownPipelines,
+    PerSubscriberPublishResult,
+    TopicHistory,
+    UnreachableStages,
+)
 from cluster.protocol.inputs import (
     PipelinesQuery,
     PublishCommand,
@@ -263,8 +268,7 @@ async def create_pipeline(api: ApiContext, _subpath: str, request: HttpRequest) 
         spec = _spec_decoder.decode(request.body)
     except UNDECODABLE as error:
         raise HttpError(400, "bad flow", describe_validation_error(error)) from None
-    await submit_to_node(api.node, StartPipelineCommand(spec), object)
-    return json_response({"done": True})
+    return await _change_pipeline(api, StartPipelineCommand(spec))
 
 
 async def stop_pipeline(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
@@ -276,7 +280,15 @@ async def stop_pipeline(api: ApiContext, name: str, request: HttpRequest) -> Htt
             "must not start with a dot"
         )
         raise HttpError(400, "bad name", detail)
-    await submit_to_node(api.node, StopPipelineCommand(name), object)
+    return await _change_pipeline(api, StopPipelineCommand(name))
+
+
+async def _change_pipeline(
+    api: ApiContext, command: StartPipelineCommand | StopPipelineCommand
+) -> HttpResponse:
+    response = await submit_to_node(api.node, command, object)
+    if isinstance(response, UnreachableStages):
+        return json_response({"done": False, "unreachable": response.nodes})
     return json_response({"done": True})
 
 

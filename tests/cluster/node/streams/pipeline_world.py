@@ -9,7 +9,7 @@ from cluster.config import SECOND
 from cluster.facts.node import FlowMeasured
 from cluster.node.streams.stage import PipelineStage
 from cluster.protocol.inputs import StartPipelineCommand
-from cluster.protocol.messages import FlowDemand, FlowItems
+from cluster.protocol.messages import FlowDemand, FlowItems, Refusal
 from cluster.values.members import NodeId
 from cluster.values.pipelines import FlowSpec, StageRow, StageSpec, Way
 from tests.support.world import World
@@ -57,7 +57,7 @@ def world_of(size: int, seed: int = 1) -> World:
 
 
 def declare(world: World, spec: FlowSpec, at: str = "n1") -> None:
-    assert world.call(at, StartPipelineCommand(spec)) is None
+    assert not isinstance(world.call(at, StartPipelineCommand(spec)), Refusal)
 
 
 def stage(world: World, index: int, name: str = "quiz") -> PipelineStage:

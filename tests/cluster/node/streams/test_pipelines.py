@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
 from cluster.facts.node import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
-from cluster.protocol.effects import KnownPipelines
+from cluster.protocol.effects import KnownPipelines, UnreachableStages
 from cluster.protocol.inputs import PipelinesQuery, StartPipelineCommand, StopPipelineCommand
 from cluster.protocol.messages import Refusal
 from cluster.values.pipelines import MAX_DEMAND, FlowSpec, StageSpec, Way
@@ -40,6 +40,15 @@ def test_unbounded_queue_grows_by_the_excess_arrival_rate() -> None:
     assert queues == sorted(queues)
     assert rows(world, 2)[-1].p99_us > 7 * SECOND
     assert stage(world, 0).refused == stage(world, 1).refused == 0
+
+
+@pytest.mark.slow
+def test_start_and_stop_name_the_stages_that_they_cannot_reach() -> None:
+    world = world_of(3)
+    world.partition((N1, N2), (N3,))
+    world.until(lambda: not world.hosts[N1].node.members.is_alive(N3), 10)
+    assert world.call(N1, StartPipelineCommand(three("shed"))) == UnreachableStages((N3,))
+    assert world.call(N1, StopPipelineCommand("quiz")) == UnreachableStages((N3,))
 
 
 @pytest.mark.slow

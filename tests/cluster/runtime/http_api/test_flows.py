@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.protocol.effects import KnownPipelines, Response
+from cluster.protocol.effects import KnownPipelines, Response, UnreachableStages
 from cluster.protocol.inputs import (
     PipelinesQuery,
     Request,
@@ -50,6 +50,12 @@ async def test_post_declares_a_pipeline() -> None:
     node = FakeNode()
     assert await ask(node, None, http("POST", "/flows", BODY)) == (200, {"done": True})
     assert node.asked == [StartPipelineCommand(SPEC)]
+
+
+@pytest.mark.parametrize("sent", [http("POST", "/flows", BODY), http("DELETE", "/flows/quiz")])
+async def test_change_that_misses_a_node_is_not_done(sent: bytes) -> None:
+    response = await ask(FakeNode(), UnreachableStages((N2,)), sent)
+    assert response == (200, {"done": False, "unreachable": ["n2"]})
 
 
 async def test_delete_stops_a_pipeline() -> None:
