@@ -145,6 +145,7 @@ class LossRules:
         count_sources = partial(self._history.transfers.count_complete_sources, step)
         self._require(
             len(self._faults.losses) > self._repaired_count
+            or any(name in self._restarted_blank for name, _ in loss.holders)
             or is_any_draining
             or not all(map(count_sources, _filled_in(step)))
             or self._history.is_silence_allowed,
