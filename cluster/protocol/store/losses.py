@@ -106,6 +106,23 @@ class Losses:
             oldest_erased.setdefault(name, disk)
         return {(name, disk) for name, disk in disks if disk <= oldest_erased.get(name, disk)}
 
+    def with_successors(self, disks: set[DiskId]) -> set[DiskId]:
+        """Replace the disks that were handed over in a leave, and so can't return, with every disk
+        that might have received their data.
+        """
+        handed_over = set(filter(self._was_handed_over, disks))
+        if not handed_over:
+            return disks
+        claims = self._members.claims
+        successors = ((name, claims[name].disk) for name in self._members.roster.possible_holders())
+        return (disks - handed_over).union(successors)
+
+    def _was_handed_over(self, holder: DiskId) -> bool:
+        """Return whether a member handed over the data of this disk, left, and has returned since."""
+        name, disk = holder
+        claim = self._members.claims.get(name)
+        return claim is not None and claim.directory_epoch <= disk < claim.disk
+
     def status_rows(self) -> tuple[LostPartitions, ...]:
         """Return the open losses, grouped by their holders and state."""
         groups: dict[LostPartitions, set[int]] = {}
@@ -340,17 +357,13 @@ class Losses:
         return claim.has_left_drained
 
     def _was_drained_earlier(self, holder: DiskId) -> bool:
-        """Return whether a member handed over the data of this disk, left, and has returned since.
+        """Return whether a disk that was handed over needs no place among the holders.
 
         With one replica, the member itself then reports the disks that might have received the data
         (`PartitionHolders.add_members_as_holders`). With more replicas it doesn't, so the disk has
         to stand for its unknown successor.
         """
-        name, disk = holder
-        claim = self._members.claims.get(name)
-        if claim is None or self._out.config.ring.replicas > 1:
-            return False
-        return claim.directory_epoch <= disk < claim.disk
+        return self._out.config.ring.replicas == 1 and self._was_handed_over(holder)
 
     def _owners_have_own_data(self, loss: Loss) -> bool:
         # A node that has just returned still uses the ring from before its absence.

@@ -730,17 +730,21 @@ class Transfers:
         if has_enough_sources or not self._placement.uses_fallbacks:
             return
         holders = set(self.holders.of(partition)).union(*transfer.holders.values())
-        # A complete source has already accounted for its earlier disks.
-        unread = {d for d in holders - self._read_disks(transfer) if d[0] not in transfer.merged}
-        unread = self.losses.without_replacements(unread)
+        unread = self._unread_disks(transfer, holders)
         needed = len(unread) - quorum + 1
         if needed >= 1:
             self.unread_holders.add(self.losses.pending_loss(partition, unread, needed))
         if damaged := self._damaged_replicas(transfer) - {name for name, _ in unread}:
             # A corrupt record is an erased replica that can't return.
-            needed = min(len(unread), needed + len(damaged))
+            unread = self._unread_disks(transfer, self.losses.with_successors(unread))
+            needed = min(len(unread), len(unread) + len(damaged) - quorum + 1)
             if needed >= 1:
                 self.losses.record_unread((partition,), unread, needed)
+
+    def _unread_disks(self, transfer: PartitionTransfer, disks: set[DiskId]) -> set[DiskId]:
+        # A complete source has already accounted for its earlier disks.
+        unread = {d for d in disks - self._read_disks(transfer) if d[0] not in transfer.merged}
+        return self.losses.without_replacements(unread)
 
     def _damaged_replicas(self, transfer: PartitionTransfer) -> set[NodeId]:
         names = transfer.damaged_sources - transfer.merged

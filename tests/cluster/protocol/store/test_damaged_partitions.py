@@ -23,7 +23,7 @@ from cluster.protocol.messages import (
 from cluster.protocol.store.ring import partition_of
 from cluster.values.members import NodeId
 from tests.cluster.protocol.store.loss_trials import PARTITIONS, WrittenWorld
-from tests.support.scripted import KEY, OLD, B, C, D, ScriptedNode
+from tests.support.scripted import ALIVE, DEAD, KEY, OLD, REMOVED, B, C, D, ScriptedNode
 
 PAYMENT = b"payment"
 
@@ -226,3 +226,23 @@ def test_corrupt_record_and_erased_disk_record_nothing_after_a_repair_in_between
     assert isinstance(world.call(owner, GetRequest(PAYMENT)), ReadResponse)
     world.settle()
     assert not any(node.transfers.losses.records for node in world.live())
+
+
+def test_loss_awaits_the_successors_of_a_holder_that_has_left_and_returned():
+    node = with_corrupt_record()
+    node.mark(C, DEAD)
+    node.mark(B, ALIVE, disk=2_000, first_disk=1)
+    node.core.transfers.holders.restore((((B, 1), (0,)),))
+    node.receive(D, ReplicaRead(1, 0, KEY))
+    node.mark(C, REMOVED)
+    node.update_ring()
+    for _ in range(20):
+        for send in node.sends(Fetch):
+            fetch = send.packet.body
+            page = FetchPage(fetch.number, fetch.partition, (), last=True, complete=False)
+            node.receive(send.to, page)
+        if node.core.transfers.receiving:
+            node.now += node.config.data.transfer_retry_us
+            node.fire("transfers")
+    (loss,) = node.core.transfers.losses.of(0)
+    assert [name for name, _ in loss.holders] == [C]
