@@ -27,7 +27,12 @@ from cluster.protocol.membership.membership import Membership
 from cluster.protocol.messages import Forward, Refusal, ReplicaWrite, UpdateRequest, WriteResponse
 from cluster.protocol.outbox import Outbox
 from cluster.protocol.records.receipts import Receipts, derive_write_id
-from cluster.protocol.records.versions import Versions, bounded_context, join_contexts
+from cluster.protocol.records.versions import (
+    Versions,
+    bounded_context,
+    join_contexts,
+    live_siblings,
+)
 from cluster.protocol.store.operations import OpenOperations, Operation, WriteRequest
 from cluster.protocol.store.placement import Placement, WriteTarget
 from cluster.protocol.store.replica import Replica
@@ -226,9 +231,9 @@ class Writes:
         has_quorum = len(op.done) >= op.quorum and op.primaries >= op.primary_quorum
         if not op.answered and has_quorum and (strict is None or strict.is_met_by(op.votes)):
             replicas = tuple(op.done) if strict is None else op.votes
-            live_siblings = len([s for s in op.versions.siblings if s.value is not None])
+            values = len(live_siblings(op.versions))
             context = _context_for_response(op)
-            response = WriteResponse("ok", replicas, op.primaries, context, live_siblings)
+            response = WriteResponse("ok", replicas, op.primaries, context, values)
             self._operations.respond(op, response, "ok")
         if op.answered and not op.pending:
             self._operations.close(op)

@@ -156,6 +156,13 @@ def test_key_can_be_deleted_after_a_merge_has_exceeded_every_limit(is_plain):
     assert not client.get("k")
 
 
+def test_put_that_is_sent_twice_reports_the_one_value_that_a_read_returns():
+    client = start().client("n1")
+    context = client.put("k", "a").context
+    assert [client.put("k", "b", context=context).siblings for _ in range(2)] == [1, 1]
+    assert client.get("k").text == "b"
+
+
 def test_highest_counter_in_a_context_does_not_lock_the_key():
     client = start().client("n1")
     client.put("k", "a")
