@@ -70,7 +70,7 @@ class RehearsalTiming(Struct, frozen=True):
     """Seconds until each `within` claim became true, keyed by the claim's text."""
 
 
-class TalkTimings(Struct, frozen=True):
+class TalkTimings(Struct, frozen=True, forbid_unknown_fields=True):
     """The timings of all saved rehearsals, oldest first."""
 
     timings: tuple[RehearsalTiming, ...] = field(default=(), name="tellings")

@@ -45,6 +45,13 @@ def test_saved_timings_are_loaded_and_give_medians(tmp_path: Path) -> None:
     assert [file.name for file in tmp_path.iterdir()] == ["talk.pace.json"]
 
 
+def test_other_json_file_of_that_name_is_kept(tmp_path: Path) -> None:
+    (tmp_path / "talk.pace.json").write_text('{"mine": 1}')
+    with pytest.raises(TimingError):
+        save_timing(deck(tmp_path), RehearsalTiming({"One": 1.0}))
+    assert (tmp_path / "talk.pace.json").read_text() == '{"mine": 1}'
+
+
 def test_only_the_newest_timings_are_kept(tmp_path: Path) -> None:
     for number in range(TIMINGS_MAX + 5):
         save_timing(deck(tmp_path), RehearsalTiming({"One": float(number)}))
