@@ -44,15 +44,20 @@ class ServiceGate:
             self._requests[reply_to] = self._out.earliest_arrival(), retry
             self.is_holding = True
             return
-        reason = f"{self._out.name} is out of service, because {self._options.error()}"
-        refusal = Refusal(503, "wrong options", f"not applied: {reason}. Use another node")
+        refusal = self.refusal("Use another node")
         if reply_to.relayed:  # The client's own node isn't the wrong one.
-            refusal = Refusal(503, "no master", f"not applied: {reason}")
+            refusal = Refusal(503, "no master", self._reason())
         elif isinstance(request, RoomRequest):
             self._out.count_error("rooms", refusal.error, request.room.encode())
         elif isinstance(request, DataRequest) and not (reply_to.node or reply_to.internal):
             self._out.count_error("keys", refusal.error, request.key)
         self._operations.send_response(reply_to, refusal)
+
+    def refusal(self, advice: str) -> Refusal:
+        return Refusal(503, "wrong options", f"{self._reason()}. {advice}")
+
+    def _reason(self) -> str:
+        return f"not applied: {self._out.name} is out of service, because {self._options.error()}"
 
     def suspend(self, timer: TimerKey) -> None:
         """Fire an expired timer again when this node is in service."""
