@@ -1361,9 +1361,11 @@ paths:
       operationId: runCommand
       summary: Change the membership of the cluster, control a partition transfer, or hold timers.
       description: '`leave` responds when the node has left, and has no time limit. `undrain` cancels a drain or
-        a leave. A drained node returns 409 for `undrain` unless W owners respond. The demo uses `hold`, which requires
-        `--allow-faults`. A hold affects only this node, and is never stored. It expires after the node has run
-        for 15 seconds, unless the command is repeated.'
+        a leave. A drained node returns 409 for `undrain` unless W owners respond. `join` only starts the attempt,
+        so check the members in `GET /snapshot`. `forget` rejects only the nodes that this node can reach. The `forget`
+        command also checks the other nodes, so prefer that command. The demo uses `hold`, which requires `--allow-faults`.
+        A hold affects only this node, and is never stored. It expires after the node has run for 15 seconds, unless
+        the command is repeated.'
       security:
       - token:
         - admin
@@ -1402,7 +1404,7 @@ paths:
               schema:
                 $ref: '#/components/schemas/Error'
         '503':
-          description: 'The request failed. Error codes: `not stored`.'
+          description: 'The request failed. Error codes: `not stored`, `wrong options`.'
           content:
             application/json:
               schema:
@@ -2165,7 +2167,8 @@ components:
           description: 'Up to 256 peers whose links are affected (default: all peers).'
         direction:
           type: string
-          description: 'The direction of the affected traffic: `both`, `in` or `out` (default: `both`).'
+          description: 'For `cut` and `loss`, the direction of the affected traffic: `both`, `in` or `out` (default:
+            `both`). A `delay` affects only outgoing packets, and so does a `loss` on TCP connections.'
         fraction:
           type: number
           description: For `loss`, the fraction of packets to drop, from 0 to 1.
@@ -2182,8 +2185,15 @@ components:
           items:
             type: string
           description: Descriptions of the faults that are now active on the node.
+        for_all_peers:
+          type: array
+          items:
+            type: string
+          description: The kinds of the active faults that apply to all peers. A `heal` with `peers` doesn't end
+            them.
       required:
       - in_force
+      - for_all_peers
     Done:
       type: object
       properties:

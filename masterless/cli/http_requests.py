@@ -187,6 +187,16 @@ def send_command(
 ) -> Any:
     """Send a command to a node, and return one field of the JSON response. `result_field` is the name of
     that field.
+    """
+    return send_json_command(address, method, path, command, required_field=result_field)[
+        result_field
+    ]
+
+
+def send_json_command(
+    address: str, method: str, path: str, command: object, *, required_field: str
+) -> dict[str, Any]:
+    """Send a command to a node, and return the JSON response.
 
     A missing field raises `NotANodeError`, because an unrelated server might also respond with
     status 200.
@@ -197,9 +207,12 @@ def send_command(
         address, method, path, b"" if command is None else json.dumps(command).encode()
     )[2]
     try:
-        return parse_json(body)[result_field]
-    except (ValueError, KeyError, TypeError):
+        response = parse_json(body)
+    except ValueError:
         raise NotANodeError(address) from None
+    if not isinstance(response, dict) or required_field not in response:
+        raise NotANodeError(address)
+    return response
 
 
 def require_reachable_addresses(address: str) -> tuple[str, ...]:

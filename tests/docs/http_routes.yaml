@@ -218,7 +218,8 @@ operations:
     summary: Change the membership of the cluster, control a partition transfer, or hold timers.
     text: >-
       `leave` responds when the node has left, and has no time limit. `undrain` cancels a drain or a leave.
-      A drained node returns 409 for `undrain` unless W owners respond.
+      A drained node returns 409 for `undrain` unless W owners respond. `join` only starts the attempt, so check the members in `GET /snapshot`.
+      `forget` rejects only the nodes that this node can reach. The `forget` command also checks the other nodes, so prefer that command.
       The demo uses `hold`, which requires `--allow-faults`. A hold affects only this node, and is never stored. It expires after the node has run for
       15 seconds, unless the command is repeated.
     body:
@@ -226,7 +227,7 @@ operations:
       schema: Command
     responses:
       200: {text: The node has accepted the command., schema: Done}
-    errors: [bad order, bad address, faults not allowed, not forgotten, nothing to drain, too few members, undone, no such transfer, not stored]
+    errors: [bad order, bad address, faults not allowed, not forgotten, nothing to drain, too few members, undone, no such transfer, not stored, wrong options]
   POST /fault:
     id: injectFault
     summary: Inject or heal a network fault on this node.
@@ -403,11 +404,12 @@ schemas:
   Fault:
     kind: [string, "The action: `cut`, `loss`, `delay` or `heal`."]
     peers: ["[string]?", "Up to 256 peers whose links are affected (default: all peers)."]
-    direction: ["string?", "The direction of the affected traffic: `both`, `in` or `out` (default: `both`)."]
+    direction: ["string?", "For `cut` and `loss`, the direction of the affected traffic: `both`, `in` or `out` (default: `both`). A `delay` affects only outgoing packets, and so does a `loss` on TCP connections."]
     fraction: ["number?", "For `loss`, the fraction of packets to drop, from 0 to 1."]
     delay_ms: ["integer?", "For `delay`, the delay in milliseconds, up to 60,000."]
   ActiveFaults:
     in_force: ["[string]", Descriptions of the faults that are now active on the node.]
+    for_all_peers: ["[string]", "The kinds of the active faults that apply to all peers. A `heal` with `peers` doesn't end them."]
   Done:
     done: [boolean, This field is always true.]
   PipelineChange:

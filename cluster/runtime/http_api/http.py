@@ -268,6 +268,10 @@ class ServedNode(Protocol):
         """
         ...
 
+    def faults_for_all_peers(self) -> tuple[FaultKind, ...]:
+        """Return the kinds of the active faults that were injected without a list of peers."""
+        ...
+
 
 async def submit_to_node(
     node: ServedNode, request: Request, response_type: type[_Response]

@@ -170,7 +170,7 @@ async def post_fault(api: ApiContext, _rest: str, request: HttpRequest) -> HttpR
         )
     except ValueError as error:
         raise HttpError(400, "bad fault", str(error)) from None
-    return json_response({"in_force": in_force})
+    return json_response({"in_force": in_force, "for_all_peers": node.faults_for_all_peers()})
 
 
 def _check_faults_allowed(node: ServedNode) -> None:

@@ -85,7 +85,7 @@ class UdpTransport(asyncio.DatagramProtocol):
             if faults.is_cut(to, address, "out"):
                 self._receiver.rejected("cut", to or address, OUTGOING_CUT)
                 return
-            if faults.should_drop_datagram(to, address):
+            if faults.should_drop_datagram(to, address, "out"):
                 detail = "outgoing packet dropped by injected loss"
                 self._receiver.rejected("loss", to or address, detail)
                 return
@@ -172,7 +172,7 @@ class UdpTransport(asyncio.DatagramProtocol):
             if faults.is_cut(packet.sender, source, "in"):
                 receiver.rejected("cut", packet.sender or source, INCOMING_CUT)
                 return
-            if faults.should_drop_datagram(packet.sender, source):
+            if faults.should_drop_datagram(packet.sender, source, "in"):
                 detail = "incoming packet dropped by injected loss"
                 receiver.rejected("loss", packet.sender or source, detail)
                 return

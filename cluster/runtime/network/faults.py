@@ -2,8 +2,8 @@
 
 - A cut silently drops all traffic, like an unplugged cable. Connections stay open, and connection
   attempts time out instead of being refused.
-- Loss drops datagrams. On TCP connections it adds retransmission delays instead, of which at most
-  one continues after the fault is healed.
+- Loss drops datagrams. On TCP connections it adds retransmission delays to outgoing packets instead,
+  of which at most one continues after the fault is healed.
 - Delay applies to outgoing packets.
 
 A peer is identified by its node name or its gossip address. `PeerLinks` and `Datagrams` consult the
@@ -45,10 +45,15 @@ class TransportFault(Struct, frozen=True):
     delay_ms: int = 0
 
     @property
-    def ends_default_rule(self) -> bool:
+    def ends_all_rules(self) -> bool:
         """Whether the request sets the loss or the delay for all peers to zero."""
         amounts = {"loss": self.fraction, "delay": self.delay_ms}
         return not self.peers and amounts.get(self.kind) == 0
+
+
+class _Loss(Struct, frozen=True):
+    fraction: float
+    direction: Direction
 
 
 class FaultError(ValueError):
@@ -61,7 +66,7 @@ class TransportFaults:
     def __init__(self, rng: Random) -> None:
         self._rng = rng
         self._cut: dict[str, Direction] = {}
-        self._loss: dict[str, float] = {}
+        self._loss: dict[str, _Loss] = {}
         self._delay_us: dict[str, int] = {}
         self.active = False
         """Whether any fault is active. If not, callers can skip all checks."""
@@ -70,8 +75,8 @@ class TransportFaults:
         """Inject or heal a network fault. Return each kind of fault that changed, together with the
         affected peers.
         """
-        if fault.ends_default_rule:
-            return self._end_default_rule(fault.kind)
+        if fault.ends_all_rules:
+            return self._heal((), kinds=(fault.kind,))
         peers = fault.peers or (EVERYONE,)
         rules = len(self._cut) + len(self._loss) + len(self._delay_us)
         if fault.kind != "heal" and rules + len(peers) > PEERS_MAX:
@@ -84,43 +89,42 @@ class TransportFaults:
             case "loss":
                 if not 0 <= fault.fraction <= 1:
                     raise FaultError("a packet loss fault requires a fraction between 0 and 1")
-                self._loss |= dict.fromkeys(peers, fault.fraction)
+                self._loss |= dict.fromkeys(peers, _Loss(fault.fraction, fault.direction))
             case "delay":
                 if not 0 <= fault.delay_ms <= DELAY_MS_MAX:
                     raise FaultError(
                         f"a delay fault requires a delay_ms value between 0 and {DELAY_MS_MAX}"
                     )
+                if fault.direction == "in":
+                    raise FaultError("a node can delay only the packets that it sends")
                 self._delay_us |= dict.fromkeys(peers, fault.delay_ms * 1_000)
             case "heal":
-                healed = self._heal(fault.peers)
-                self.active = bool(self._cut or self._loss or self._delay_us)
-                return healed
+                if fault.direction != "both":
+                    raise FaultError("a heal always applies to both directions")
+                return self._heal(fault.peers, kinds=tuple(self._tables()))
             case _:  # All other kinds apply to processes or machines.
                 raise FaultError(f"{fault.kind} is not a network fault")
         self.active = True
         return ((fault.kind, fault.peers),)
 
-    def _end_default_rule(self, kind: FaultKind) -> FaultChanges:
-        table = self._loss if kind == "loss" else self._delay_us
-        if table.pop(EVERYONE, None) is None:
-            return ()
-        self.active = bool(self._cut or self._loss or self._delay_us)
-        return ((kind, ()),)
+    def _tables(self) -> dict[FaultKind, dict[str, Any]]:
+        return {"cut": self._cut, "loss": self._loss, "delay": self._delay_us}
 
-    def _heal(self, peers: tuple[NodeId, ...]) -> FaultChanges:
+    def _heal(self, peers: tuple[NodeId, ...], kinds: tuple[FaultKind, ...]) -> FaultChanges:
         healed: list[tuple[FaultKind, tuple[NodeId, ...]]] = []
-        tables: tuple[tuple[FaultKind, dict[str, Any]], ...] = (
-            ("cut", self._cut),
-            ("loss", self._loss),
-            ("delay", self._delay_us),
-        )
-        for kind, table in tables:
+        for kind in kinds:
+            table = self._tables()[kind]
             ended = tuple(peer for peer in peers or sorted(table) if peer in table)
             for peer in ended:
                 del table[peer]
             if ended:
                 healed.append((kind, tuple(NodeId(peer) for peer in ended if peer != EVERYONE)))
+        self.active = any(self._tables().values())
         return tuple(healed)
+
+    def kinds_for_all_peers(self) -> tuple[FaultKind, ...]:
+        """Return the kinds of faults with a default rule, which a heal of single peers doesn't end."""
+        return tuple(kind for kind, table in self._tables().items() if EVERYONE in table)
 
     def describe_active(self) -> ActiveFaultDescriptions:
         """Describe every active fault, in a stable order."""
@@ -129,7 +133,8 @@ class TransportFaults:
             f"cut from {_peer_label(p)}{suffixes[d]}" for p, d in sorted(self._cut.items())
         ]
         descriptions += [
-            f"{f:.0%} loss with {_peer_label(p)}" for p, f in sorted(self._loss.items())
+            f"{loss.fraction:.0%} loss with {_peer_label(p)}{suffixes[loss.direction]}"
+            for p, loss in sorted(self._loss.items())
         ]
         descriptions += [
             f"{d // 1_000} ms delay to {_peer_label(p)}" for p, d in sorted(self._delay_us.items())
@@ -141,7 +146,8 @@ class TransportFaults:
         "delay". The result is empty for other kinds of faults.
         """
         if kind == "loss":
-            return tuple((NodeId(p), round(100 * f)) for p, f in sorted(self._loss.items()))
+            losses = sorted(self._loss.items())
+            return tuple((NodeId(p), round(100 * loss.fraction)) for p, loss in losses)
         if kind == "delay":
             return tuple((NodeId(p), us // 1_000) for p, us in sorted(self._delay_us.items()))
         return ()
@@ -156,14 +162,22 @@ class TransportFaults:
         """Return whether either direction is cut, which makes a TCP handshake impossible."""
         return self.is_cut(name, address, "in") or self.is_cut(name, address, "out")
 
-    def should_drop_datagram(self, name: NodeId, address: Address) -> bool:
+    def _lost_fraction(
+        self, name: NodeId, address: Address, direction: Literal["in", "out"]
+    ) -> float:
+        loss = _fault_rule_for_peer(self._loss, name, address)
+        return loss.fraction if loss is not None and loss.direction in ("both", direction) else 0.0
+
+    def should_drop_datagram(
+        self, name: NodeId, address: Address, direction: Literal["in", "out"]
+    ) -> bool:
         """Decide at random whether to drop one datagram."""
-        fraction = _fault_rule_for_peer(self._loss, name, address) or 0.0
+        fraction = self._lost_fraction(name, address, direction)
         return fraction > 0 and self._rng.random() < fraction
 
     def has_loss_or_delay(self, name: NodeId, address: Address) -> bool:
         """Return whether injected loss or delay can hold back traffic to this peer."""
-        lossy = _fault_rule_for_peer(self._loss, name, address)
+        lossy = self._lost_fraction(name, address, "out")
         return bool(lossy or _fault_rule_for_peer(self._delay_us, name, address))
 
     def delay_for_packet_us(self, name: NodeId, address: Address, *, is_tcp: bool) -> int:
@@ -172,7 +186,7 @@ class TransportFaults:
         """
         delay_us = _fault_rule_for_peer(self._delay_us, name, address) or 0
         if is_tcp:
-            fraction = _fault_rule_for_peer(self._loss, name, address) or 0.0
+            fraction = self._lost_fraction(name, address, "out")
             timeout = RETRANSMIT_US
             for _ in range(RETRANSMITS_MAX):
                 if fraction <= 0 or self._rng.random() >= fraction:

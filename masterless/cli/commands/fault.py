@@ -11,10 +11,11 @@ from cluster.util.errors import ExitStatus
 from cluster.values.faults import supported_faults
 from masterless.cli.argument_types import address_to_type, parse_fraction, parse_milliseconds
 from masterless.cli.cluster_changes import STATUS_OF_OUTCOME, record_failure, require_all_nodes
-from masterless.cli.errors import EXIT_OK, EXIT_USAGE, CommandError, OptionError
+from masterless.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, OptionError
 from masterless.cli.http_requests import (
     cluster_view,
     send_command,
+    send_json_command,
     send_request,
     warn_about_unread_members,
 )
@@ -143,8 +144,15 @@ def fault_command(args: argparse.Namespace) -> ExitStatus:
     for name in ("direction", "fraction", "delay_ms"):
         if hasattr(args, name):
             body[name] = getattr(args, name)
-    in_force = send_command(args.at, "POST", "/fault", body, result_field="in_force")
-    lines = in_force or [f"No faults are active on {args.at}."]
+    response = send_json_command(args.at, "POST", "/fault", body, required_field="in_force")
+    lines = response["in_force"] or [f"No faults are active on {args.at}."]
+    if args.verb == "heal" and args.peers and (remaining := response.get("for_all_peers")):
+        print_result(lines)
+        message = (
+            f"the links still have a fault ({', '.join(remaining)}), because it applies to all peers. "
+            "To end it, repeat the command without NODE."
+        )
+        raise CommandError(message, EXIT_FAILURE)
     if args.verb == "heal":
         warn("Other nodes keep their faults. To heal every node, use `heal --everywhere`.")
     return print_result(lines)
@@ -181,7 +189,8 @@ def _set_loss_or_delay(fault: FaultAction, view: ClusterView, now: int) -> ExitS
     from cluster.observe.state.nodes.missed_nodes import MissedNodes, has_no_process
 
     if fault.order == "lose":
-        body = {"kind": "loss", "fraction": fault.amount / 100}
+        # If the receiver dropped packets too, each packet could be lost twice.
+        body = {"kind": "loss", "fraction": fault.amount / 100, "direction": "out"}
     else:
         body = {"kind": "delay", "delay_ms": fault.amount}
     missed = MissedNodes()

@@ -98,6 +98,9 @@ class FakeNode:
         self.faults.append((kind, peers, direction, fraction, delay_ms))
         return ("in force",)
 
+    def faults_for_all_peers(self) -> tuple[FaultKind, ...]:
+        return ()
+
 
 @asynccontextmanager
 async def window(

@@ -224,7 +224,10 @@ async def test_commands_and_faults_reach_the_node() -> None:
             assert parse(await exchange(address, http("POST", "/command", body)))[0] == 200
         cut = b'{"kind":"cut","peers":["n2","n3"],"direction":"out"}'
         status, _, content = parse(await exchange(address, http("POST", "/fault", cut)))
-        assert (status, msgspec.json.decode(content)) == (200, {"in_force": ["in force"]})
+        assert (status, msgspec.json.decode(content)) == (
+            200,
+            {"in_force": ["in force"], "for_all_peers": []},
+        )
     join, leave = node.asked
     assert isinstance(join, JoinCommand)
     assert join.address in ("127.0.0.1:7400", "[::1]:7400")

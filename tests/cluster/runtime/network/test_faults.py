@@ -134,9 +134,25 @@ def test_loss_drops_the_requested_fraction_deterministically() -> None:
     for _ in range(2):
         faults = TransportFaults(Random(3))
         faults.apply(TransportFault("loss", (N2,), fraction=0.25))
-        lots.append([faults.should_drop_datagram(N2, NOWHERE) for _ in range(2_000)])
+        lots.append([faults.should_drop_datagram(N2, NOWHERE, "out") for _ in range(2_000)])
     assert lots[0] == lots[1]
     assert 0.2 < sum(lots[0]) / 2_000 < 0.3
+
+
+@pytest.mark.parametrize("direction", ["in", "out"])
+def test_loss_in_one_direction_spares_the_other(direction) -> None:
+    faults = TransportFaults(Random(3))
+    faults.apply(TransportFault("loss", direction=direction, fraction=1.0))
+    lossy = [each for each in ("in", "out") if faults.should_drop_datagram(N2, NOWHERE, each)]
+    assert lossy == [direction]
+    assert bool(faults.delay_for_packet_us(N2, NOWHERE, is_tcp=True)) == (direction == "out")
+
+
+def test_zero_for_all_peers_ends_the_rules_of_single_peers() -> None:
+    faults = TransportFaults(Random(0))
+    faults.apply(TransportFault("delay", (N2,), delay_ms=5))
+    assert faults.apply(TransportFault("delay")) == (("delay", (N2,)),)
+    assert not faults.active
 
 
 def test_loss_only_delays_a_stream() -> None:
@@ -167,6 +183,8 @@ def test_heal_returns_the_ended_faults_and_their_peers() -> None:
         TransportFault("loss", fraction=float("nan")),
         TransportFault("delay", delay_ms=-1),
         TransportFault("delay", delay_ms=10**9),
+        TransportFault("delay", direction="in", delay_ms=5),
+        TransportFault("heal", direction="out"),
         TransportFault("kill"),
         TransportFault("cut", tuple(NodeId(f"n{i}") for i in range(2_000))),
     ],

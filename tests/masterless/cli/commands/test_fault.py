@@ -37,7 +37,7 @@ def test_prompt_faults_reach_the_nodes_that_they_name(addresses: dict[str, str])
         assert fault(line) == 0
         return [active_faults(address) for address in addresses.values()]
 
-    loss, delay = "5% loss with everyone", "20 ms delay to everyone"
+    loss, delay = "5% loss with everyone (outgoing)", "20 ms delay to everyone"
     assert faults_after("slow n3 20ms") == [[], [], [delay]]
     assert faults_after("lose 5%") == [[loss], [loss], [loss, delay]]
     assert faults_after("lose nothing") == [[], [], [delay]]

@@ -99,7 +99,9 @@ def test_faults(nodes: Nodes) -> None:
     assert nodes.run("fault split n1,n3 --at {n1}") == 1
     assert nodes.run("fault lose 1% --at {n1}") == 1
     assert "n2, n3" in nodes.output
+    assert nodes.run("fault heal n2 --at {n1}") == 1  # The loss applies to all peers.
     assert nodes.run("fault lose nothing --at {n1}") == 0
+    assert nodes.run("fault heal n2 --at {n1}") == 0
     assert nodes.run("fault cut --at {n2}") == 2
     assert "token" not in nodes.output
     with nodes.paused("n3"):

@@ -133,7 +133,7 @@ class OpenObserver(LateObserver):
             return
         for kind, peers in rules.apply(request):
             active, amounts = rules.describe_active(), rules.loss_or_delay_by_peer(kind)
-            is_heal = request.kind == "heal" or request.ends_default_rule
+            is_heal = request.kind == "heal" or request.ends_all_rules
             event = FaultChanged(kind, peers, "", is_heal, active, amounts, request.direction)
             self.world._deliver_input(host, event)
 
