@@ -55,7 +55,20 @@ class UnreadHolders:
         for loss in self.to_saved():
             self._decide(loss)
 
+    def _without_replacements(self, loss: Loss) -> Loss:
+        """Count a member once if its disks have turned out to replace each other."""
+        holders = tuple(sorted(self._losses.without_replacements(set(loss.holders))))
+        if holders == loss.holders:
+            return loss
+        del self._pending[loss.partition, loss.holders]
+        returned = tuple(disk for disk in loss.returned if disk in holders)
+        needed = loss.needed - (len(loss.holders) - len(holders))
+        loss = replace(loss, holders=holders, returned=returned, needed=needed)
+        self._pending[loss.partition, holders] = loss
+        return loss
+
     def _decide(self, loss: Loss) -> None:
+        loss = self._without_replacements(loss)
         unread = [disk for disk in loss.outstanding if not self._is_settled(disk)]
         needed = loss.needed - (len(loss.holders) - len(unread))
         if needed < 1:

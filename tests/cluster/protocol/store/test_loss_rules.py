@@ -170,3 +170,12 @@ def test_holder_without_data_waits_for_the_ring_to_settle():
         assert states(node) == ["returning"]
         node.fire("losses")
     assert states(node) == []
+
+
+def test_pending_loss_counts_two_disks_of_one_member_once():
+    node = aware_of()
+    pending = Loss(0, ((C, 1), (C, 2), (D, 0)), serial=1, needed=2)
+    node.core.transfers.unread_holders.add(pending)
+    node.mark(C, ALIVE, disk=3)
+    (loss,) = node.core.transfers.losses.of(0)
+    assert (loss.holders, loss.needed) == (((C, 1), (D, 0)), 1)
