@@ -46,6 +46,8 @@ from cluster.values.members import (
     Claim,
     MemberState,
     NodeId,
+    PrecedenceKey,
+    Removals,
 )
 from cluster.values.snapshot import KnownMember
 
@@ -134,10 +136,8 @@ class Membership:
         """Name and boot epoch of the sender of the packet that is being processed."""
         self._unconfirmed_epochs: dict[NodeId, int] = {}
         """For each member, a boot epoch far in the future that has been received only once."""
-        self._last_removal = (0, 0, 0)
-        """Sort key of the latest membership update that removed this node from the ring. It
-        prevents handling that update twice.
-        """
+        self.removals: Removals = {}
+        """This node's own entry prevents it from handling a removal twice."""
         self.on_ring_changed: Callable[[], None] = lambda: None
         """Callback for when the set of ring members may have changed."""
         self.on_alive: Callable[[NodeId], None] = lambda _name: None
@@ -426,10 +426,8 @@ class Membership:
             is_new_directory = own.directory_epoch == own.epoch
             self.returned_empty |= is_new_directory and claim.state is not MemberState.LEFT
             self.on_earlier_disk(claim.disk)
-        removed = claim.state is MemberState.REMOVED and claim.precedence_key > self._last_removal
-        if removed and own.state is MemberState.ALIVE:
-            self._last_removal = claim.precedence_key
-            self.on_removed()
+        if claim.state is MemberState.REMOVED:
+            self._on_own_removal(claim.precedence_key)
         if claim.epoch < own.epoch:
             if claim.state is not MemberState.LEFT:
                 self.rumours.add(own)
@@ -442,6 +440,22 @@ class Membership:
             self.on_accused(source)
         elif claim.state is not MemberState.ALIVE:
             self.on_accused(source)
+
+    def on_remembered_removal(self, removal: PrecedenceKey) -> None:
+        """Handle a removal of this node that a peer remembers, unless it concerns another disk."""
+        own = self.own_claim
+        if own.disk <= removal[0] <= own.epoch:
+            self._on_own_removal(removal)
+
+    def _on_own_removal(self, removal: PrecedenceKey) -> None:
+        if self.own_claim.state is MemberState.ALIVE and self._try_record_removal(self.me, removal):
+            self.on_removed()
+
+    def _try_record_removal(self, name: NodeId, removal: PrecedenceKey) -> bool:
+        if name in self.removals and removal <= self.removals[name]:
+            return False
+        self.removals[name] = removal
+        return True
 
     def _refute(self, accusation: Claim) -> None:
         """Gossip that this node is alive, with an incarnation that overrides the accusation."""
@@ -593,6 +607,8 @@ class Membership:
         old = self.claims.get(claim.name)
         if old is None or old.state != claim.state or old.epoch != claim.epoch:
             self.since[claim.name] = self._out.now
+        if claim.state is MemberState.REMOVED:
+            self._try_record_removal(claim.name, claim.precedence_key)
         self.roster.put(claim)
 
     # --- suspicion ----------------------------------------------------------------------------

@@ -10,7 +10,8 @@ from cluster.protocol.inputs import ForgetCommand
 from cluster.protocol.membership.founders import CONFLICT_MARGIN_US
 from cluster.protocol.membership.identity import NEWCOMER
 from cluster.protocol.membership.join import NOTICE_INTERVAL_US
-from cluster.protocol.messages import Ack, Gossip, Ping, PushPull
+from cluster.protocol.membership.moves import move_token
+from cluster.protocol.messages import Ack, Fetch, FetchPage, Gossip, Ping, PushPull
 from tests.cluster.protocol.membership.lone_node import EPOCH, claim
 from tests.support.scripted import (
     ALIVE,
@@ -37,6 +38,35 @@ def joining(**settings) -> ScriptedNode:
     node = ScriptedNode(members=(A,), **settings)
     node.restart(seeds=(SEED,))
     return node
+
+
+def test_removal_is_repeated_after_its_member_has_returned_and_the_peer_has_restarted():
+    node = ScriptedNode(members=(A, B, C))
+    node.mark(B, REMOVED)
+    removal = node.members.claims[B].precedence_key
+    node.mark(B, ALIVE)
+    node.restart()
+    node.sends(PushPull)
+    node.receive(B, PushPull((node.members.claims[B],), False))
+    assert [view.removal for view in node.messages(PushPull) if view.answer] == [removal]
+
+
+def test_node_fetches_its_partitions_again_until_it_has_stored_its_removal():
+    node = ScriptedNode(members=(A, B, C))
+    removal = replace(node.members.own_claim, state=REMOVED).precedence_key
+
+    def is_receiving_after_restart() -> bool:
+        node.restart()
+        concerns = move_token(node.members.own_claim)
+        node.receive(B, PushPull((claim(B),), True, concerns=concerns, removal=removal))
+        return bool(node.core.transfers.receiving)
+
+    assert is_receiving_after_restart()
+    assert is_receiving_after_restart()
+    for source in (B, C):
+        node.receive(source, FetchPage(node.expect(Fetch, source).number, 0, (), True, True))
+    node.fire("remember")
+    assert not is_receiving_after_restart()
 
 
 def test_request_is_answered_with_the_list_from_before_the_merge():
