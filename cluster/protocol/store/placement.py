@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from cluster.config import ORDERED_ARCHITECTURES, Config
 from cluster.facts.node import RingChanged
+from cluster.protocol.membership.absences import off_ring_keepers
 from cluster.protocol.membership.membership import Membership
 from cluster.protocol.outbox import Outbox
 from cluster.protocol.store.ring import Ring, build_architecture_ring
@@ -85,10 +86,21 @@ class Placement:
         """Return the number of replicas that earlier writes can have. The ring has fewer if too few
         members remain after a removal.
         """
+        return self._replicas_with(self._members.removed_members())
+
+    def replicas_before_drains(self, removed: Iterable[NodeId] = ()) -> int:
+        """Return the number of replicas that earlier writes can have, if an unfinished drain has left
+        the ring with fewer. The members in `removed` count too.
+        """
+        if self.ring.replicas >= self._out.config.ring.replicas:
+            return self.ring.replicas
+        keepers = (claim.name for claim in off_ring_keepers(self._members))
+        return self._replicas_with((*keepers, *removed))
+
+    def _replicas_with(self, former_members: Iterable[NodeId]) -> int:
         if not self.uses_fallbacks:
             return self.ring.replicas
-        members = {*self.ring.members, *self._members.removed_members()}
-        return min(self._out.config.ring.replicas, len(members))
+        return min(self._out.config.ring.replicas, len({*self.ring.members, *former_members}))
 
     def owners_before_evictions(self, partition: int) -> tuple[NodeId, ...]:
         """Return the owners in a ring that still has the members that were removed for being dead. Both

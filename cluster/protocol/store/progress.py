@@ -7,7 +7,6 @@ from typing import Final
 from msgspec import Struct, field
 
 from cluster.config import SECOND, DataConfig
-from cluster.protocol.membership.absences import off_ring_keepers
 from cluster.protocol.membership.membership import Membership
 from cluster.protocol.outbox import Outbox
 from cluster.protocol.store.placement import Placement
@@ -228,12 +227,7 @@ class SourceSelector:
         This exceeds `count_sources_needed` if an unfinished drain has left the ring with fewer than
         N members, because the earlier writes had more replicas than the ring has now.
         """
-        ring, configured = self._placement.ring, self._out.config.ring.replicas
-        if ring.replicas >= configured or not self._placement.uses_fallbacks:
-            return self.count_sources_needed()
-        keepers = {claim.name for claim in off_ring_keepers(self._members)}
-        replicas = min(configured, len(keepers.union(ring.members)))
-        return max(1, replicas - self._config.write_quorum + 1)
+        return max(1, self._placement.replicas_before_drains() - self._config.write_quorum + 1)
 
     def is_complete(self, transfer: PartitionTransfer) -> bool:
         """Return whether a partition transfer is finished. It is finished when it has copied from

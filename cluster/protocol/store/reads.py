@@ -295,13 +295,14 @@ class Reads:
         """Return whether the read has proved that the key doesn't exist.
 
         That is the case when so many owners lack the key that the remaining owners can't form a
-        write quorum. An incomplete owner can have shared a write with a member that was removed since.
+        write quorum. An incomplete owner can have shared a write with a member that was removed since,
+        and any owner can have missed a write whose replicas are all being drained.
         """
-        ring = self._placement.ring
-        replicas = ring.replicas
-        owner_responses = sum(node in op.values for node in ring.owners[op.partition])
-        if owner_responses > op.complete_owner_responses:
-            replicas = self._placement.replicas_before_evictions()
+        owners = self._placement.ring.owners[op.partition]
+        removed: Iterable[NodeId] = ()
+        if sum(node in op.values for node in owners) > op.complete_owner_responses:
+            removed = self._members.removed_members()
+        replicas = self._placement.replicas_before_drains(removed)
         replicas = max(replicas, op.initial_replicas)  # A response can precede a ring change.
         return op.complete_owner_responses > replicas - self._write_quorum()
 

@@ -18,6 +18,7 @@ from cluster.protocol.messages import (
 from cluster.protocol.records.crdt import SetAdd, SetRemove
 from cluster.protocol.records.versions import EMPTY, Versions
 from tests.support.scripted import (
+    ALIVE,
     DEAD,
     DELETED,
     KEY,
@@ -317,3 +318,13 @@ def test_ring_that_shrinks_during_a_read_does_not_weaken_the_proof_of_absence():
     node.mark(B, DEAD)
     node.time_out_operations()
     assert isinstance(node.reply(), Refusal)
+
+
+@pytest.mark.parametrize(("is_complete", "response"), [(False, Refusal), (True, ReadResponse)])
+def test_unfinished_drain_does_not_weaken_the_proof_of_absence(is_complete, response):
+    node = ScriptedNode(members=(A, B, C))
+    node.mark(C, ALIVE, draining=True, is_drain_complete=is_complete, guards_undo=True)
+    node.update_ring()
+    node.ask(GetRequest(KEY))
+    respond(node, node.expect(ReplicaRead, B), EMPTY, B, owner=False)
+    assert isinstance(node.reply(), response)
