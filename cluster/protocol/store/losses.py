@@ -174,7 +174,10 @@ class Losses:
         unavailable = self.without_replacements(unavailable)
         needed = len(unavailable) - self._placement.ring.replicas + 1
         if needed >= 1:
-            self.record(replace(self._new_loss(partition, unavailable, needed), started_empty=True))
+            # The data of a disk that was handed over can have arrived from its successors.
+            started_empty = not any(map(self._was_handed_over, unavailable))
+            loss = self._new_loss(partition, unavailable, needed)
+            self.record(replace(loss, started_empty=started_empty))
 
     def record_unread(self, partitions: Iterable[int], unread: set[DiskId], needed: int) -> None:
         """Record losses that last until `needed` of the unread disks have returned their data."""

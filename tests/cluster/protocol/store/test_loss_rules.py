@@ -179,3 +179,13 @@ def test_pending_loss_counts_two_disks_of_one_member_once():
     node.mark(C, ALIVE, disk=3)
     (loss,) = node.core.transfers.losses.of(0)
     assert (loss.holders, loss.needed) == (((C, 1), (D, 0)), 1)
+
+
+@pytest.mark.parametrize(("first_disk", "is_certain"), [(0, True), (1, False)])
+def test_empty_start_is_not_certain_if_a_holder_has_handed_its_data_over(first_disk, is_certain):
+    node = ScriptedNode()
+    for name in (C, D):
+        node.mark(name, ALIVE, disk=2)
+    node.mark(E, ALIVE, disk=2, first_disk=first_disk)
+    node.core.transfers.losses.record_empty_start(0, {(C, 1), (D, 1), (E, 1)})
+    assert any(row.is_certain for row in node.core.transfers.losses.status_rows()) == is_certain
