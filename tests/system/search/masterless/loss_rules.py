@@ -14,7 +14,7 @@ from cluster.protocol.records.versions import was_ever_written
 from cluster.sim.clients.keys import KeyOperation
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.invariants.base import context_covers
-from cluster.values.losses import DiskIds, Loss
+from cluster.values.losses import DiskId, DiskIds, Loss
 from tests.system.search.steps import Step
 
 if TYPE_CHECKING:
@@ -41,6 +41,8 @@ class LossRules:
         """Number of erased disks and corrupt records that the cluster has repaired."""
         self._restarted_blank: set[str] = set()
         """The nodes that stopped before their first commit. To peers, their disks look erased."""
+        self._drained_disks: set[DiskId] = set()
+        """The disks that have begun a drain. Once such a disk is gone, no node knows what it had."""
         history.clients.listeners.append(self)
         self._world.step_watchers.append(self._on_step)
         self._note_repairs()
@@ -98,13 +100,15 @@ class LossRules:
         )
 
     def _needless_losses(self) -> list[Loss]:
-        emptied = self._restarted_blank.union(loss.node for loss in self._faults.losses)
-        if len(emptied) < self._history.options.write_quorum:
-            return self._open_losses()
         in_use = {
             (node.name, node.members.own_claim.disk) for node in self._cluster.running_nodes()
         }
         losses = self._open_losses()
+        emptied = self._restarted_blank.union(loss.node for loss in self._faults.losses)
+        if len(emptied) < self._history.options.write_quorum:
+            gone = self._drained_disks - in_use
+            if needless := [loss for loss in losses if gone.isdisjoint(loss.holders)]:
+                return needless
         return [loss for loss in losses if len(in_use.intersection(loss.holders)) >= loss.needed]
 
     def _check_reported(self, write: KeyOperation) -> None:
@@ -132,6 +136,8 @@ class LossRules:
     def _on_step(self, step: Step) -> None:
         if type(step.cause) is Booted and step.cause.last_epoch and not step.cause.commits:
             self._restarted_blank.add(step.name)
+        if (own := step.host.node.members.own_claim).draining:
+            self._drained_disks.add((own.name, own.disk))
         for loss in step.host.node.transfers.losses.records:
             identity = loss.partition, loss.holders, loss.serial
             if loss.is_open and identity not in self._known:
