@@ -268,9 +268,13 @@ class Membership:
         """Record how many disk commits a member has made, as reported in the packet that is being
         handled.
         """
+        if commits and self.knows_sending_process(name):
+            self.disks.record_commits(self.claims[name], commits)
+
+    def knows_sending_process(self, name: NodeId) -> bool:
+        """Return whether a member's record describes the process whose packet is being handled."""
         claim = self.claims.get(name)
-        if commits and claim is not None and claim.epoch == self._current_sender[1]:
-            self.disks.record_commits(claim, commits)
+        return claim is not None and claim.epoch == self._current_sender[1]
 
     def apply_peer_update(
         self,

@@ -21,7 +21,8 @@ An owner that confirms without a record stores the tombstone. Otherwise, `Reaped
 from every repair, and the owners would differ for as long as another member refuses the rounds.
 
 A backup can still have an older value. Each confirmation therefore has the member's commit count, which
-the nodes store in place of the tombstones (`cluster.protocol.membership.disks`).
+the nodes store in place of the tombstones (`cluster.protocol.membership.disks`). A node ignores the
+confirmation and the commit of a process that it doesn't know yet, because it couldn't store that count.
 
 If a commit message is lost, a member keeps its tombstone and proposes it again. The first owner
 proposes after one grace period, the second owner after two, and non-owners last. Rounds may
@@ -350,9 +351,11 @@ class Reaper:
         round_ = self._round
         if round_ is None or round_.number != response.number or sender not in round_.waiting:
             return
-        round_.waiting.remove(sender)
         if sender != self._out.name:
+            if not self._members.knows_sending_process(sender):
+                return
             self._members.record_disk_commit_count(sender, response.commits)
+        round_.waiting.remove(sender)
         round_.agreed &= set(response.agreed)
         for index in response.mismatched:
             if sender != self._out.name and 0 <= index < len(round_.rows):
@@ -429,7 +432,8 @@ class Reaper:
         deleting them locally.
         """
         is_valid = commit.partition < self._placement.ring.partitions
-        if is_valid and sender in self._members.claims and len(commit.rows) <= self._config.batch:
+        is_known = self._members.knows_sending_process(sender)
+        if is_valid and is_known and len(commit.rows) <= self._config.batch:
             self._members.record_disk_commit_count(sender, commit.commits)
             self.delete_records(commit)
 

@@ -286,3 +286,12 @@ def test_tombstones_stay_while_the_old_disk_of_a_member_would_be_accepted():
 
     node.members.replaced.mark_recovered(C)
     assert vote(node).agreed == (0,)
+
+
+def test_removal_waits_for_a_process_whose_commit_count_cannot_be_stored():
+    node = with_tombstones()
+    number, unknown = propose(node).number, node.members.claims[C].epoch + 1
+    node.receive(B, ReapAnswer(number, (0,), (), commits=5))
+    node.receive(C, ReapAnswer(number, (0,), (), commits=5), epoch=unknown)
+    node.receive(C, ReapCommit(0, ROWS, commits=5), epoch=unknown)
+    assert node.stored() == DELETED
