@@ -253,6 +253,8 @@ class Reaper:
         """
         self._out.set_timer(("reap",), self._out.now + self._config.period_us)
         self._reaped_keys.drop_expired()
+        if not member_may_have_data(self._members.own_claim):
+            return  # The members no longer ask this node, so its tombstones can be outdated.
         round_ = self._round
         if round_ is not None:
             if self._out.now - round_.started < self._config.round_timeout_us:
@@ -329,8 +331,7 @@ class Reaper:
     def _propose_removal(self, partition: int, tombstones: RecordPage) -> None:
         self._number += 1
         members = self._members_with_data()
-        waiting = list(members) if self._out.name in members else [self._out.name, *members]
-        round_ = _ReapRound(self._number, partition, tombstones, self._out.now, waiting)
+        round_ = _ReapRound(self._number, partition, tombstones, self._out.now, list(members))
         round_.agreed = set(range(len(tombstones)))
         self._round = round_
         proposal = ReapAsk(self._number, partition, members, tombstones)

@@ -295,3 +295,12 @@ def test_removal_waits_for_a_process_whose_commit_count_cannot_be_stored():
     node.receive(C, ReapAnswer(number, (0,), (), commits=5), epoch=unknown)
     node.receive(C, ReapCommit(0, ROWS, commits=5), epoch=unknown)
     assert node.stored() == DELETED
+
+
+def test_node_that_has_left_proposes_no_removal():
+    node = with_tombstones()
+    node.members.set_draining(draining=True)
+    node.members.roster.put(replace(node.members.own_claim, state=LEFT))
+    node.now += 4 * GRACE_US
+    node.fire("reap")
+    assert node.recipients(ReapAsk) == []
