@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from cluster.facts.node import DrainEnded, RoomExited, SupervisorEscalated
 from cluster.protocol.inputs import Booted
+from cluster.values.rooms import NO_TOKEN, Token
 from tests.system.search.rooms.ledger import REPEATED, Journal, entries_of, is_balanced
 from tests.system.search.steps import Step
 
@@ -26,6 +27,9 @@ class Instances:
         """The nodes and rooms that have had an instance while another node had one too."""
         self._beside_quarantine: set[tuple[str, str]] = set()
         """The nodes and rooms whose instance was running when another node quarantined the room."""
+        self._exit_tokens: dict[tuple[str, str], Token] = {}
+        self._quarantine_tokens: dict[str, Token] = {}
+        """The token of each room's quarantine, which an instance behind a split might not know of."""
         world = history.world
         world.step_watchers.append(self._on_step)
         world.on_input[Booted].append(self._on_boot)
@@ -86,7 +90,10 @@ class Instances:
 
     def _on_exit(self, step: Step, fact: RoomExited) -> None:
         is_crash = fact.why in ("crashed", "escalated")
-        finds_quarantine = is_crash and (step.name, fact.room) in self._beside_quarantine
+        self._exit_tokens[step.name, fact.room] = fact.token
+        is_outranked = fact.token < self._quarantine_tokens.get(fact.room, NO_TOKEN)
+        is_beside = (step.name, fact.room) in self._beside_quarantine
+        finds_quarantine = is_crash and (is_beside or is_outranked)
         self._beside_quarantine.discard((step.name, fact.room))
         if fact.why == "failed":
             self._on_quarantine(step.name, fact.room)
@@ -109,6 +116,8 @@ class Instances:
 
     def _on_quarantine(self, node: str, room: str) -> None:
         """Allow the loss of the states that aren't running, because a quarantine keeps only checkpoints."""
+        token = self._exit_tokens.get((node, room), NO_TOKEN)
+        self._quarantine_tokens[room] = max(token, self._quarantine_tokens.get(room, NO_TOKEN))
         self._allow_loss(node, room)
         for name, host in self._history.world.hosts.items():
             if host.node is not None and room not in host.node.rooms.running_processes:
