@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 POLL_US = 100 * MS
 ENDED_WITHIN_US = 10 * SECOND
 """Time after the recovery within which a loss must end, if its data has returned."""
+REPAIR_KNOWN_WITHIN_US = 500 * MS
+"""Time for which a repaired cluster must stay stable, so that probes have spread the repair."""
 
 
 class LossRules:
@@ -39,6 +41,9 @@ class LossRules:
         """The partition, the holders and the serial number of each loss so far."""
         self._repaired_count = 0
         """Number of erased disks and corrupt records that the cluster has repaired."""
+        self._unsettled_at = 0
+        self._sole_replicas: set[DiskId] = set()
+        """The holders of losses from a ring of one node, in which one disk can acknowledge a write."""
         self._restarted_blank: set[str] = set()
         """The nodes that stopped before their first commit. To peers, their disks look erased."""
         self._drained_disks: set[DiskId] = set()
@@ -106,7 +111,7 @@ class LossRules:
         losses = self._open_losses()
         emptied = self._restarted_blank.union(loss.node for loss in self._faults.losses)
         if len(emptied) < self._history.options.write_quorum:
-            gone = self._drained_disks - in_use
+            gone = (self._drained_disks | self._sole_replicas) - in_use
             if needless := [loss for loss in losses if gone.isdisjoint(loss.holders)]:
                 return needless
         return [loss for loss in losses if len(in_use.intersection(loss.holders)) >= loss.needed]
@@ -128,6 +133,8 @@ class LossRules:
         """Poll whether the cluster has repaired all damage, which then is no cause of a later loss."""
         self._world.after(POLL_US, self._note_repairs)
         if len(self._faults.losses) == self._repaired_count or not self._cluster.has_converged():
+            self._unsettled_at = self._world.now
+        if self._world.now < self._unsettled_at + REPAIR_KNOWN_WITHIN_US:
             return
         is_corrupt = any(host.disk.has_corrupt_records() for host in self._world.hosts.values())
         if not is_corrupt and not self._open_losses():
@@ -143,6 +150,8 @@ class LossRules:
             if loss.is_open and identity not in self._known:
                 self._known.add(identity)
                 self._check_cause(step, loss)
+                if step.host.node.placement.ring.replicas == 1:
+                    self._sole_replicas.update(loss.holders)
 
     def _check_cause(self, step: Step, loss: Loss) -> None:
         """Check that damage, an unfinished drain or an empty start explains a new loss."""
