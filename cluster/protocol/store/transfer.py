@@ -365,6 +365,8 @@ class Transfers:
         if old is None or claim.disk <= (old.disk or old.epoch):
             return
         self.source.on_disk_replaced(claim.name)
+        if self._members.options.differs_from_cluster:
+            return  # This node's ring doesn't show where the cluster stores its data.
         ring = self._placement.ring
         if self._out.config.architecture.kind == "single" and claim.name in ring.members:
             # The only replica starts empty without a transfer.

@@ -310,3 +310,16 @@ def test_wrong_node_runs_no_room_for_its_peers() -> None:
     world.run(1)
     assert world.told(RoomStarted)
     assert not world.call("n3", SnapshotQuery()).payload.rooms
+
+
+@pytest.mark.slow
+def test_wrong_node_reports_no_loss_of_its_supposed_master() -> None:
+    world = formed(3, MASTERLESS)
+    world.kill("n3")
+    world.kill("n1")
+    world.start("n1", ("n2",), wipe=True)
+    world.run(2)
+    restart(world, "n3", options("single", ("n1",)))
+    world.run(2)
+    rows = [row for node in world.live() for row in node.transfers.losses.status_rows()]
+    assert not any(row.is_certain for row in rows)
