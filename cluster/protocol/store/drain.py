@@ -350,7 +350,9 @@ class Drain:
             return
         if self._undo_requests and not self._members.stopping:
             self._informed_owners.add(sender)
-            if len(self._informed_owners) >= self._count_owners_to_inform():
+            # The ring can still list an owner that is leaving, and that later reads won't reach.
+            staying = self._informed_owners.intersection(self._members.ring_members())
+            if len(staying) >= self._count_owners_to_inform():
                 self._finish_undo()
             return
         owner.digest = response.digest

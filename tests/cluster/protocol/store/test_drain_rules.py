@@ -367,3 +367,15 @@ def test_node_without_partitions_to_move_leaves_at_once():
     node.ask(LeaveCommand())
     node.fire("left")
     assert (node.replies, node.halts) == ([None], ["left"])
+
+
+def test_owner_that_has_begun_to_drain_does_not_count_for_an_undo():
+    node = announcing_completion()
+    node.sends(DrainAsk)
+    node.ask(DrainCommand(False))
+    leaving, *staying = node.sends(DrainAsk)
+    node.mark(leaving.to, ALIVE, draining=True)
+    for send in (leaving, *staying):
+        assert not node.members.own_claim.on_ring
+        node.receive(send.to, DrainAnswer(send.packet.body.number, "", (), ()))
+    assert node.members.own_claim.on_ring
