@@ -613,6 +613,8 @@ class Membership:
             self.since[claim.name] = self._out.now
         if claim.state is MemberState.REMOVED:
             self._try_record_removal(claim.name, claim.precedence_key)
+        elif old is not None and claim.disk > old.disk and claim.name != self.me:
+            self.removals.pop(claim.name, None)  # A new disk fetches all partitions anyway.
         self.roster.put(claim)
 
     # --- suspicion ----------------------------------------------------------------------------
