@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.config import ArchitectureConfig
 from cluster.facts.node import CopiesDropped, RoomStarted, TermBegan
 from cluster.protocol.effects import PutMeta
-from cluster.protocol.inputs import DrainCommand, ForgetCommand, LeaveCommand, SnapshotQuery
+from cluster.protocol.inputs import DrainCommand, LeaveCommand, SnapshotQuery
 from cluster.protocol.membership.option_record import SAVED_OPTIONS
 from cluster.protocol.messages import (
     DeleteRequest,
@@ -75,7 +75,7 @@ def test_wrong_node_keeps_running_but_serves_no_client(name, right, wrong, optio
     world = formed(3, right)
     restart(world, name, wrong)
     assert option in unready_reason(world, name)
-    changes = (DrainCommand(True), LeaveCommand(), ForgetCommand(("n1",)))
+    changes = (DrainCommand(True), LeaveCommand())
     for request in (
         PutRequest(b"key", b"v"),
         GetRequest(b"key"),
