@@ -43,7 +43,9 @@ from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.snapshot import LossState, LostPartitions
 
 CLOSED_PER_PARTITION_MAX: Final = 4
-"""Number of closed records that a node keeps for each partition. Older ones are discarded."""
+"""Number of closed records that a node keeps for each partition. Older ones are discarded, unless this
+process has closed them, because its peers can still have them open.
+"""
 
 
 class Losses:
@@ -56,6 +58,8 @@ class Losses:
         self._by_partition: dict[int, dict[DiskIds, Loss]] = {}
         self.records: tuple[Loss, ...] = ()
         """All open and closed records, in an order that is the same on every node."""
+        self._closed_here: set[tuple[int, DiskIds]] = set()
+        """The partition and the holders of each record that was open in this process."""
         self._opened_at = 0
         """Time at which this node last learned of a new loss, in microseconds."""
         self._must_save = False
@@ -274,6 +278,7 @@ class Losses:
         merged.sort(key=lambda loss: (not loss.is_open, loss.partition, loss.holders))
         for loss in merged[LOSSES_MAX:]:
             del self._by_partition[loss.partition][loss.holders]
+            self._closed_here.discard((loss.partition, loss.holders))
         records = tuple(merged[:LOSSES_MAX])
         if records != self.records:
             self.records = records
@@ -286,9 +291,12 @@ class Losses:
         if loss.is_open and (earlier is None or earlier.serial < loss.serial):
             self._opened_at = self._out.now
         known[loss.holders] = merge_losses(earlier or loss, loss)
+        if earlier is not None and earlier.is_open and not known[loss.holders].is_open:
+            self._closed_here.add((loss.partition, loss.holders))
         closed = sorted((each.serial, each.holders) for each in known.values() if not each.is_open)
         for _, holders in closed[:-CLOSED_PER_PARTITION_MAX]:
-            del known[holders]
+            if (loss.partition, holders) not in self._closed_here:
+                del known[holders]
 
     def _publish(self, losses: list[Loss]) -> None:
         """Apply changes that this node has made, and send them to the other members soon."""

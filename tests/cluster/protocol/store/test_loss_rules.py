@@ -189,3 +189,12 @@ def test_empty_start_is_not_certain_if_a_holder_has_handed_its_data_over(first_d
     node.mark(E, ALIVE, disk=2, first_disk=first_disk)
     node.core.transfers.losses.record_empty_start(0, {(C, 1), (D, 1), (E, 1)})
     assert any(row.is_certain for row in node.core.transfers.losses.status_rows()) == is_certain
+
+
+def test_many_losses_of_one_partition_stay_accepted():
+    count = CLOSED_PER_PARTITION_MAX + 1
+    losses = tuple(Loss(0, ((C, disk),), serial=disk, needed=1) for disk in range(count))
+    node = aware_of(*losses)
+    node.ask(AcceptLossCommand())
+    node.receive(B, PushPull((), True, losses=losses))
+    assert not node.core.transfers.losses.is_lost(0)
