@@ -150,7 +150,7 @@ def fault_command(args: argparse.Namespace) -> ExitStatus:
         print_result(lines)
         message = (
             f"the links still have a fault ({', '.join(remaining)}), because it applies to all peers. "
-            "To end it, repeat the command without NODE."
+            "To remove that fault, repeat the command without NODE."
         )
         raise CommandError(message, EXIT_FAILURE)
     if args.verb == "heal":
