@@ -75,9 +75,20 @@ class MasterDisks:
         """Return the disks whose possible loss has been recorded."""
         return {_disk_id(disk) for disk in self.records if disk.state is MasterDiskState.LOST}
 
-    def report_replaced(self, record_loss: Callable[[DiskId], None]) -> None:
-        """Pass each disk that was replaced before a comparison to `record_loss`, which stores it."""
+    def report_replaced(
+        self, record_loss: Callable[[DiskId], None], lacks_loss: Callable[[DiskId], bool]
+    ) -> None:
+        """Pass each disk that was replaced before a comparison to `record_loss`, which stores it.
+
+        The news that a loss was recorded travels apart from the record, which can be erased with the
+        disk of its master. Such a disk is passed again if `lacks_loss` returns True for it.
+        """
         replaced = [disk for disk in self.records if self._was_replaced_uncompared(disk)]
+        replaced += [
+            disk
+            for disk in self.records
+            if disk.state is MasterDiskState.LOST and lacks_loss(_disk_id(disk))
+        ]
         if not replaced or self._is_reporting:
             return
         for disk in replaced:

@@ -206,6 +206,13 @@ class Losses:
         self.record_unread(range(self._placement.ring.partitions), {old_disk}, needed=1)
         self.save()
 
+    def lacks_replaced_master(self, old_disk: DiskId) -> bool:
+        """Return whether this node lacks the record of `record_replaced_master`, and can't have
+        discarded it as an old closed record. All partitions have that record, so one is checked.
+        """
+        closed = sum(not loss.is_open for loss in self.of(0))
+        return self._find(0, (old_disk,)) is None and closed < CLOSED_PER_PARTITION_MAX
+
     def record_master_refilled(self, created_at_ms: int, former_masters: set[DiskId]) -> None:
         """Close the losses of an empty master, which has merged data from before its wipe.
         `created_at_ms` is the time at which the history of that data began. A merge can't restore

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.config import SECOND
 from cluster.protocol.inputs import AcceptLossCommand
 from tests.cluster.node.masters.failover_support import strict_status
 from tests.cluster.node.masters.small_cluster import FOUNDERS, Mastered
@@ -85,6 +86,18 @@ def test_master_that_the_remaining_master_never_met_gives_a_loss() -> None:
     cluster.heal()
     replace_disk(cluster, "n2")
     assert lost_holders(cluster) == {"n2"}
+
+
+def test_loss_is_recorded_again_if_its_only_record_is_erased() -> None:
+    cluster = after_failover()
+    cluster.node("n2").transfers.losses.announce = lambda: None  # Its messages are lost.
+    cluster.world.wipe_disk("n1")
+    cluster.start("n1")
+    follower = cluster.node("n3")
+    assert cluster.world.run_until(follower.policy._master_disks.lost, 5 * SECOND)
+    assert not lost_holders(cluster), "the heartbeat must overtake the record"
+    replace_disk(cluster, "n2")
+    assert "n1" in lost_holders(cluster)
 
 
 def test_former_master_can_lose_its_disk_once_it_has_copied_its_successor() -> None:
