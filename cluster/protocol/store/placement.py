@@ -114,13 +114,16 @@ class Placement:
         return self._build_ring((*self._members.ring_members(), *removed)).owners[partition]
 
     def is_only_member(self) -> bool:
-        """Return whether the ring was built without any other member. With a fixed master, a ring
-        that was built from several members can also have only one owner.
+        """Return whether the ring was built without any other member. A ring can also have only one
+        owner because the master is fixed, or because all other members are draining.
         """
         if len(self.ring.members) > 1:
             return False
         names = self._members.ring_members()
-        return len(names) < 2 or self._build_ring(names).digest != self.ring.digest
+        peers = self._members.peers(MemberState.DEAD)
+        if len(names) < 2 and not any(self._members.claims[name].draining for name in peers):
+            return True
+        return bool(names) and self._build_ring(names).digest != self.ring.digest
 
     def has_quorum_of_members(self) -> bool:
         """Return whether the ring has enough members for a write quorum.

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
+from cluster.config import DEMO, SECOND
 from cluster.protocol.inputs import DrainCommand
 from cluster.protocol.messages import (
     GetRequest,
@@ -16,6 +18,8 @@ from cluster.protocol.messages import (
     WriteResponse,
 )
 from cluster.protocol.records.versions import EMPTY
+from cluster.sim.cluster import SimulatedCluster
+from cluster.sim.simulator import World
 from cluster.values.members import MemberState
 from tests.cluster.protocol.store.loss_trials import WrittenWorld
 from tests.support.scripted import ALIVE, DEAD, DELETED, KEY, REMOVED, B, C, D, E, ScriptedNode
@@ -121,3 +125,22 @@ def test_owners_that_missed_an_undo_deny_no_acknowledged_write(absent, is_erased
         for name in ("n2", "n3"):
             assert isinstance(world.call(name, GetRequest(b"late")), Refusal)
     assert (refusal is None) == (len(absent) == 1)
+
+
+@pytest.mark.slow
+def test_only_owner_that_returns_empty_beside_a_drained_member_finishes_its_transfers():
+    data = replace(DEMO.data, read_quorum=1, write_quorum=1)
+    world = World(1, replace(DEMO, ring=replace(DEMO.ring, replicas=1), data=data))
+    cluster = SimulatedCluster(world)
+    cluster.start_initial_nodes(2)
+    assert world.run_until(cluster.has_converged, 10 * SECOND)
+    assert cluster.send_requests([("n1", PutRequest(KEY, b"tea"))])[0].is_write_ack
+    assert world.command("n2", DrainCommand(on=True)) is None
+    assert world.run_until(lambda: cluster.node("n2").drain.progress().done, 10 * SECOND)
+    world.kill("n1")
+    world.wipe_disk("n1")
+    world.start("n1", ("n2",))
+    world.run(world.now + 10 * SECOND)
+    assert not cluster.node("n1").transfers.receiving
+    (read,) = cluster.send_requests([("n1", GetRequest(KEY))])
+    assert cluster.is_reported_lost(KEY, read.response)
