@@ -383,10 +383,19 @@ class FaultChanged(Struct, frozen=True):
     detail: str
     healed: bool
     active_faults: tuple[str, ...]
-    """Descriptions of all faults that are now active in the transport."""
+    """Descriptions of all faults that are now active."""
     amounts: tuple[tuple[NodeId, int], ...] = ()
     """The active loss or delay rules, as in `FaultInjected.amounts`."""
     direction: Direction = "both"
+
+
+class HostFaultsChanged(Struct, frozen=True):
+    """A fault of this node's disk or clock was injected or repaired. The launcher reports it."""
+
+    clock_offset_us: int
+    """The error to add to the timestamps of writes. Timers and facts keep the true time."""
+    active_faults: tuple[str, ...]
+    """Descriptions of all faults that are now active."""
 
 
 class RequestRefused(Struct, frozen=True):
@@ -448,5 +457,6 @@ Input = (
     | RequestAbandoned
     | RequestRefused
     | FaultChanged
+    | HostFaultsChanged
     | ProcessMeasured
 )

@@ -73,6 +73,8 @@ class Outbox:
         self.hold = TimerHold()
         """The timers that a demo is holding. Each component checks it before its timer acts."""
         self.now = 0
+        self.clock_offset_us = 0
+        """The injected error of the timestamps of writes."""
         self._stalled_at = 0
         self._backlog_until = 0
         self.sent: defaultdict[str, int] = defaultdict(int)

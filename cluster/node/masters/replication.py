@@ -434,9 +434,11 @@ class MasterWrites:
             since = self._earliest_other_attempt(request, write_id, stored)
             if since is not None and not self._archive.covers_writes_since(key, receipts, since):
                 return UNVERIFIABLE_REPEAT
+        at = now + self._out.clock_offset_us
         if self.orders_by_time and stored.siblings:
-            now = max(now, stored.siblings[0].written_at + 1)
-        result = apply_write(stored, request, stamp, now, self._config, self.typed_writer_id)
+            earliest = stored.siblings[0].written_at + 1
+            now, at = max(now, earliest), max(at, earliest)
+        result = apply_write(stored, request, stamp, at, self._config, self.typed_writer_id)
         op.creates_key = not stored.siblings
         if isinstance(result, Refusal) or (write_id is None and not receipts):
             return result

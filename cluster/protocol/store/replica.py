@@ -381,15 +381,15 @@ class Replica:
     def _apply_request(
         self, current: Versions, writer_id: str, request: WriteRequest
     ) -> Versions | Refusal:
-        now = self._out.now
+        at = self._out.now + self._out.clock_offset_us
         match request:
             case PutRequest(_, value, content_type, context):
                 context = without_invented_counters(context, current.context)
-                after = put(current, context, writer_id, value, content_type, now)
+                after = put(current, context, writer_id, value, content_type, at)
                 return TYPED_VALUE_CONFLICT if has_typed_value(after) else after
             case DeleteRequest(_, context):
                 context = without_invented_counters(context, current.context)
-                return put(current, context, writer_id, None, request.tombstone_type, now)
+                return put(current, context, writer_id, None, request.tombstone_type, at)
             case UpdateRequest():
                 return self._apply_update(current, writer_id, request)
 
@@ -415,8 +415,9 @@ class Replica:
             current = self._add_receipts(compacted, writer_id, compaction)
             added = set(crowded)
             update = SetAdd(tuple(e for e in update.elements if e not in added))
+        at = self._out.now + self._out.clock_offset_us
         result = apply_crdt_update(
-            current, writer_id, update, self._out.now, limits, may_have_twin=has_identity
+            current, writer_id, update, at, limits, may_have_twin=has_identity
         )
         if isinstance(result, UpdateRejection):
             return Refusal(409, "does not fit", f"not written: {result.why}")
