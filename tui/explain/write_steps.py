@@ -8,7 +8,7 @@ copies that its quorum counted.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from cluster.facts.node import (
     CopyStored,
@@ -20,15 +20,21 @@ from cluster.facts.node import (
     ReadRepaired,
     SiblingsKept,
 )
-from cluster.observe.stories.message_wording import ordinal
 from cluster.observe.stories.sequence import CLIENT, SequenceDiagram
-from cluster.observe.stories.sequence_row import Ending, SequenceRow
+from cluster.observe.stories.sequence_row import Ending, RowKind, SequenceRow
 from cluster.observe.stories.story import CausalTrace, operation_kind, operation_result
 from cluster.values.members import NodeId
 from tui.explain.meaning import MarkKind, Meaning
 
-_DECISIONS: Final[dict[str, MarkKind]] = {"good": "quorum", "warn": "sloppy quorum"}
-"""The kind of a successful operation's decision, by its role."""
+Weight = Literal["minor", "usual", "notable"]
+"""A minor arrow is the first to be left out. A notable one shows a departure from the usual path."""
+_WEIGHTS: Final[dict[RowKind, Weight]] = {
+    "uncounted reply": "minor",
+    "hint": "notable",
+    "read repair": "notable",
+    "unknown outcome": "notable",
+}
+_DECISIONS: Final[dict[RowKind, MarkKind]] = {"quorum": "quorum", "sloppy quorum": "sloppy quorum"}
 _COPIES: Final[tuple[MarkKind, ...]] = ("copy", "message", "outdated reply")
 
 
@@ -69,6 +75,7 @@ class Step(NamedTuple):
     """What the arrow or the note states. A row that has only remarks has none."""
     last_at: int = 0
     """The time of the row's last fact, if the row combines the facts of several nodes."""
+    weight: Weight = "usual"
 
 
 def steps_of(
@@ -88,12 +95,13 @@ def steps_of(
     if is_write and has_client and operation_result(trace) is None:
         link = Link(trace.about, CLIENT, "in flight" if can_respond else "lost")
         label, role = ("waiting", "muted") if can_respond else ("unknown", "warn")
-        steps.append(Step((link,), (label,), role, is_reply=True, meaning=Meaning("response")))
+        step = Step((link,), (label,), role, is_reply=True, meaning=Meaning("response"))
+        steps.append(step if can_respond else step._replace(weight="notable"))
     return tuple(steps)
 
 
 def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
-    named = tuple(label for label in row.labels if label.endswith(f" {diagram.written}"))
+    named = row.value_labels
     # A short arrow names only the value, or else only the operation.
     labels = (*named, diagram.written, row.labels[-1]) if named else _labels_of(row)
     sent = row.fact.payload
@@ -109,8 +117,9 @@ def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
         row.role,
         is_reply=row.shape == "reply",
         meaning=_meaning_of(row, (diagram.written,) if named else ()),
+        weight=_WEIGHTS.get(row.kind, "usual"),
     )
-    if isinstance(sent, MessageSent) and sent.kind == "replicawrite" and row.role == "warn":
+    if row.kind in ("hint", "read repair"):
         # The remark names the absent replica, in place of the longest label.
         step = step._replace(labels=row.labels[1:])
         if absent := diagram.hints.get(row.target):
@@ -126,11 +135,10 @@ def _labels_of(row: SequenceRow) -> tuple[str, ...]:
     is_own = not row.is_arrow and (row.copy_holder or row.source) == row.fact.node
     if not row.copy_number or row.is_outdated or is_own:
         return row.labels
-    numbered = (label for label in row.labels if label.startswith(f"{ordinal(row.copy_number)} "))
     arrival = row.fact.payload
     if isinstance(arrival, MessageReceived) and arrival.kind == "replicavalue":
-        return (*numbered, f"reply {row.copy_number}", f"read {row.copy_number}")
-    return (*numbered, f"ack {row.copy_number}")
+        return (*row.count_labels, f"reply {row.copy_number}", f"read {row.copy_number}")
+    return (*row.count_labels, f"ack {row.copy_number}")
 
 
 def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning | None:
@@ -147,7 +155,7 @@ def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning | Non
         case OperationFinished(outcome=outcome) if row.is_arrow:
             return Meaning("response", code=outcome)
         case OperationFinished(replicas=replicas) if row.shape == "decision":
-            return Meaning(_DECISIONS.get(row.role, "no quorum"), replicas, count=len(replicas))
+            return Meaning(_DECISIONS.get(row.kind, "no quorum"), replicas, count=len(replicas))
         case HintStored(target=target):
             return Meaning("fallback", about=target)
         case SiblingsKept(count=count):
@@ -209,9 +217,7 @@ def with_merged_copies(steps: tuple[Step, ...]) -> tuple[Step, ...]:
 
 
 def _drop_uncounted_replies(steps: tuple[Step, ...]) -> Iterator[Step]:
-    for step in steps:
-        if not (step.is_reply and step.role == "muted" and step.links[0].target != CLIENT):
-            yield step
+    return (step for step in steps if step.weight != "minor")
 
 
 def _merge_requests(steps: tuple[Step, ...]) -> Iterator[Step]:
@@ -299,7 +305,6 @@ def most_important(steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
         remarks = (*step.marks, *filter(None, [step.remark]))
         is_result = has_client([step]) or any(map(is_counted_copy, (step, *remarks)))
         is_decision = any(remark.is_decision for remark in remarks)
-        is_hint = bool(step.links) and step.role == "warn"
         # Without its request, a node would seem to get its copy from nowhere.
         is_request = is_operation and bool(step.links) and not step.is_reply
         return (
@@ -307,7 +312,7 @@ def most_important(steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
             step is main_arrow or is_request,
             is_decision,
             bool(step.note),
-            is_hint,
+            bool(step.links) and step.weight == "notable",
             not step.is_reply,
         )
 

@@ -7,7 +7,6 @@ from collections.abc import Collection, Iterator
 from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
-from cluster.observe.stories.message_terms import labels_for_message_kind
 from cluster.observe.stories.message_wording import ordinal
 from cluster.observe.stories.quorum_count import QuorumCount
 from cluster.observe.stories.sequence_row import SequenceRow, annotation_row
@@ -18,10 +17,12 @@ class CopyRows:
     """Builds the rows of the copies that the coordinators of one operation counted."""
 
     def __init__(
-        self, count: QuorumCount, *, is_read: bool, outdated: Collection[NodeId] = ()
+        self, count: QuorumCount, *, is_read: bool, is_absent: bool, outdated: Collection[NodeId]
     ) -> None:
         self._count = count
         self._is_read = is_read
+        self._is_absent = is_absent
+        """Whether the read found no value."""
         self._outdated = outdated
         """The replicas whose replies lacked a version, according to the read's coordinator."""
 
@@ -48,7 +49,9 @@ class CopyRows:
             labels = (f"{place} reply: outdated", f"{place}: outdated", f"{place}: old", "old")
         text = f"{replica} lacks a version that another node returned, so it is outdated."
         explanation = (row.explanation[0], text)
-        return replace(row, labels=labels, role="bad", explanation=explanation, is_outdated=True)
+        return replace(
+            row, labels=labels, role="bad", explanation=explanation, is_outdated=True, kind="plain"
+        )
 
     def _counted(self, row: SequenceRow) -> SequenceRow:
         if number := self._count.numbers.get(row.fact.id):
@@ -68,7 +71,10 @@ class CopyRows:
             text = f"{coordinator} doesn't count {row.source}, which {cause}."
         else:
             return row
-        return replace(row, labels=labels, role="muted", explanation=(row.explanation[0], text))
+        explanation = (row.explanation[0], text)
+        return replace(
+            row, labels=labels, role="muted", explanation=explanation, kind="uncounted reply"
+        )
 
     def unreported_before(self, next_fact: Fact) -> Iterator[SequenceRow]:
         """Yield the copies that the coordinator counted before a fact, but that have no fact."""
@@ -84,8 +90,7 @@ class CopyRows:
     def _details_of(self, row: SequenceRow) -> tuple[str, ...]:
         if not self._is_read:
             return (": stored",)
-        is_plain = row.labels == labels_for_message_kind("replicavalue").labels
-        return () if is_plain else (f": {row.labels[0]}",)
+        return (f": {row.labels[0]}",) if self._is_absent else ()
 
     def _numbered_as_own(self, row: SequenceRow, number: int) -> SequenceRow:
         """Label the coordinator's own copy. Every label explains why it has no arrow."""
@@ -108,4 +113,5 @@ class CopyRows:
             labels=(*labels, *brief, place),
             explanation=(row.explanation[0], text, *row.explanation[1:]),
             copy_number=number,
+            count_labels=labels,
         )

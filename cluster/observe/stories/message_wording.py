@@ -38,9 +38,8 @@ NO_VALUES: Final = KnownValues()
 
 
 def with_value(verbs: Sequence[str], value: str) -> tuple[str, ...]:
-    """Return labels such as "write tea". The verbs alone follow, for an arrow that is too short."""
-    named = [f"{verb} {value}" for verb in verbs if value]
-    return (*named, *verbs)
+    """Return labels such as "write tea", or none if the value is unknown."""
+    return tuple(f"{verb} {value}" for verb in verbs if value)
 
 
 def result_labels(result: OperationFinished, read: KeyOperation | None = None) -> tuple[str, ...]:

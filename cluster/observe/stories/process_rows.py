@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.facts.envelope import Fact
 from cluster.facts.observer import MessagesObserved
 from cluster.observe.state.process_ends import ProcessEnd, short_node_name
-from cluster.observe.stories.sequence_row import RowShape, SequenceRow
+from cluster.observe.stories.sequence_row import RowKind, RowShape, SequenceRow
 from cluster.observe.view.application import TrackedMessage
 from cluster.observe.view.format import duration, format_bytes, latency
 from cluster.values.members import NodeId
@@ -55,6 +55,7 @@ def message_row(tracked: TrackedMessage, text_of: MessageText) -> SequenceRow:
         explanation=_explain(tracked, text_of(message)),
         lost=tracked.delivery == "lost",
         in_flight=tracked.delivery == "held",
+        kind=_row_kind(tracked),
     )
 
 
@@ -71,7 +72,7 @@ def exchange_rows(
     if reply is not None:
         row = message_row(reply, text_of)
         if tracked.abandoned_at and reply.message.kind == "reply" and not reply.problem:
-            row = replace(row, role="warn")
+            row = replace(row, role="warn", kind="delayed message")
         rows.append(row)
     return rows
 
@@ -131,12 +132,20 @@ def _outcome_labels(tracked: TrackedMessage) -> tuple[str, ...]:
     return ()
 
 
+def _row_kind(tracked: TrackedMessage) -> RowKind:
+    if tracked.problem:
+        return "delayed message"
+    if tracked.message.kind in ("exit", "down") and tracked.message.tag != ":normal":
+        return "abnormal exit"
+    return "plain"
+
+
 def _role(tracked: TrackedMessage) -> str:
     message = tracked.message
     if tracked.problem:
         return "warn"
     if message.kind in ("exit", "down"):
-        return "muted" if message.tag == ":normal" else "bad"
+        return "bad" if _row_kind(tracked) == "abnormal exit" else "muted"
     if message.kind == "reply":
         return "good"
     return "gossip" if message.library else "accent"

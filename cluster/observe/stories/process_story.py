@@ -235,7 +235,7 @@ def fit_story(steps: Sequence[StoryStep], rows_max: int) -> tuple[SequenceRow, .
             continue
         began = step.rows[0].fact.at
         for row in step.rows:
-            is_prompt = row.role != "warn" and row.fact.at - began <= _PROMPT_REPLY_US
+            is_prompt = row.kind != "delayed message" and row.fact.at - began <= _PROMPT_REPLY_US
             placed.append((began if is_prompt else row.fact.at, index, row))
     placed.sort(key=lambda each: each[:2])
     return tuple(row for _, _, row in placed)

@@ -34,6 +34,7 @@ from cluster.observe.stories.copy_rows import CopyRows
 from cluster.observe.stories.message_terms import labels_for_message_kind
 from cluster.observe.stories.message_wording import (
     NO_VALUES,
+    WRITE_OUTCOMES,
     KnownValues,
     indirect_probe_labels,
     result_labels,
@@ -48,7 +49,7 @@ from cluster.observe.stories.quorum_count import (
     QuorumCount,
     count_copies,
 )
-from cluster.observe.stories.sequence_row import SequenceRow, annotation_row
+from cluster.observe.stories.sequence_row import RowKind, SequenceRow, annotation_row
 from cluster.observe.stories.story import (
     LEARNERS_MAX,
     CausalTrace,
@@ -120,7 +121,9 @@ def _label_as_stale_read(diagram: SequenceDiagram, read: KeyOperation) -> Sequen
             labels = (f"{row.labels[0]}: {word}", *row.labels)
         if row.shape == "decision":
             labels = (f"✕ {word}: {phrase}", f"✕ {term}", f"✕ {word}")
-        rows.append(replace(row, labels=labels, role="bad", topic=topic, explanation=text))
+        rows.append(
+            replace(row, labels=labels, role="bad", topic=topic, explanation=text, kind="plain")
+        )
     return replace(diagram, rows=tuple(rows))
 
 
@@ -178,9 +181,8 @@ def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:
             explanation[0],
             f"The reports of {arrow.to} are missing, so its part is unknown.",
         )
-    role = FAMILY_ROLES[message_family_of(arrow.kind)]
-    if terms.reply and role == "accent":
-        role = "good"
+    family = message_family_of(arrow.kind)
+    role = "good" if terms.reply and family == "data" else FAMILY_ROLES[family]
     shape = "reply" if terms.reply else "request"
     labels = terms.labels
     if isinstance(sent := fact.payload, MessageSent) and sent.kind == "pingreq" and sent.about:
@@ -188,7 +190,13 @@ def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:
     elif arrow.kind == "ping" and arrow.lost:
         labels = unanswered_ping_labels(arrow.to)
     row = SequenceRow(fact, shape, source, arrow.to, labels, role, terms.topic, explanation)
-    return replace(row, lost=arrow.lost, is_unobserved=arrow.is_unobserved)
+    kind = "uncounted reply" if terms.reply and family == "repair" else "plain"
+    return replace(row, lost=arrow.lost, is_unobserved=arrow.is_unobserved, kind=kind)
+
+
+def _result_kind(result: OperationFinished) -> RowKind:
+    is_unknown = result.kind != "get" and WRITE_OUTCOMES[result.outcome] == "unknown"
+    return "unknown outcome" if is_unknown else "plain"
 
 
 class _OperationRowBuilder:
@@ -206,7 +214,6 @@ class _OperationRowBuilder:
         has_quorum = architecture == "masterless" or not is_read
         self._count = count_copies(trace) if has_quorum else QuorumCount()
         self._outdated = outdated_replicas(trace)
-        self._copies = CopyRows(self._count, is_read=is_read, outdated=self._outdated)
         self._responses = {
             arrow.received: arrow
             for arrow in trace.arrows
@@ -236,6 +243,10 @@ class _OperationRowBuilder:
                     self._result = self._result or result
                 case _:
                     pass
+        self._is_absent = self._result is not None and self._result.outcome == "absent"
+        self._copies = CopyRows(
+            self._count, is_read=is_read, is_absent=self._is_absent, outdated=self._outdated
+        )
 
     def node_roles(self) -> dict[NodeId, str]:
         if self._story.subject != "operation":
@@ -282,8 +293,9 @@ class _OperationRowBuilder:
 
     def _request_row(self, fact: Fact, request: OperationStarted) -> SequenceRow:
         labels = operation_label_variants(request.kind, key_label(request))
-        if value := self._values.written:
-            labels = (f"{labels[0]} = {value}", *with_value((request.kind,), value))
+        named = with_value((f"{labels[0]} =", request.kind), self._values.written)
+        if named:
+            labels = (*named, request.kind)
         placement: tuple[str, ...] = ()
         if self._architecture == "masterless" and request.owners:
             placement = (
@@ -294,7 +306,8 @@ class _OperationRowBuilder:
             text = f"{fact.node} receives a forwarded {request.kind} whose start was not traced."
             return annotation_row(fact, "note", labels, "muted", "Request", text, *placement)
         text = f"A client sends {labels[0]} to {fact.node}.", *placement
-        return SequenceRow(fact, "request", CLIENT, fact.node, labels, "accent", "Request", text)
+        row = SequenceRow(fact, "request", CLIENT, fact.node, labels, "accent", "Request", text)
+        return replace(row, value_labels=named)
 
     def _message_or_disk_rows(self, fact: Fact) -> Iterator[SequenceRow]:
         """Yield the row of a message or of a disk write, if `fact` is the place of that row."""
@@ -310,7 +323,7 @@ class _OperationRowBuilder:
 
     def _replica_response_row(self, arrival: Fact) -> SequenceRow:
         row = _message_row(arrival, self._responses[arrival.id])
-        if self._result is not None and self._result.outcome == "absent":
+        if self._is_absent:
             text = (
                 f"{row.source} responds to {row.target}.",
                 "The read finds no value for the key.",
@@ -323,9 +336,11 @@ class _OperationRowBuilder:
         if arrow.received is None and not arrow.lost and not self._story.more:
             row = replace(row, in_flight=True)  # A truncated trace might only omit the arrival.
         if arrow.kind in (*_REPLICATION, *FORWARDS):
-            row = replace(row, labels=with_value(row.labels, value))
+            named = with_value(row.labels, value)
+            row = replace(row, labels=(*named, *row.labels), value_labels=named)
         if arrow.kind == "replicawrite" and arrow.to in self._outdated:
-            return replace(row, labels=("repair",), role="warn", topic="Read repair")
+            row = replace(row, labels=("repair",), value_labels=())
+            return replace(row, role="warn", topic="Read repair", kind="read repair")
         if arrow.kind == "replicawrite" and self._is_fallback(arrow.to):
             absent = self.hints.get(arrow.to, "a replica")
             text = (
@@ -334,11 +349,10 @@ class _OperationRowBuilder:
             )
             if row.ending != "arrived":
                 text = (text[0], *row.explanation[1:])
-            hint = with_value(("hint",), value)
-            labels = (f"{hint[0]} for {absent}", *hint)
-            return replace(
-                row, labels=labels, role="warn", topic="Hinted handoff", explanation=text
-            )
+            named = with_value(("hint",), value)
+            hint = (*named, "hint")
+            row = replace(row, labels=(f"{hint[0]} for {absent}", *hint), value_labels=named)
+            return replace(row, role="warn", topic="Hinted handoff", explanation=text, kind="hint")
         if arrow.kind == "forward" and arrow.to in self._workers and not arrow.lost:
             text = (
                 f"The master {fact.node} passes the write to {arrow.to}, which stores the key.",
@@ -348,9 +362,9 @@ class _OperationRowBuilder:
             text = (f"The worker {fact.node} returns the result to the master {arrow.to}.",)
             row = replace(row, explanation=text)
         if arrow.kind in RESULTS and self._result is not None:
-            return replace(row, role=result_role(self._result))
+            return replace(row, role=result_role(self._result), kind=_result_kind(self._result))
         if arrow.kind in REPLICA_RESPONSES and not arrow.lost:
-            return replace(row, role="muted", in_flight=True)
+            return replace(row, role="muted", in_flight=True, kind="uncounted reply")
         return row
 
     def _is_fallback(self, node: NodeId) -> bool:
@@ -362,7 +376,7 @@ class _OperationRowBuilder:
 
     def _outcome_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         count, nodes = len(result.replicas), joined(result.replicas)
-        if result_role(result) != "good":
+        if result.outcome not in ("ok", "absent"):
             return _failure_row(fact, result)
         verb = "responded to the read" if result.kind == "get" else "stored the write"
         text = (f"{nodes or fact.node} {verb}, so {fact.node} reports success.",)
@@ -372,7 +386,7 @@ class _OperationRowBuilder:
         if self._architecture != "masterless":
             word = "read" if result.kind == "get" else "stored"
             labels = (f"✓ {word} on {counted(max(1, count), 'node')}", f"✓ {word}")
-            return annotation_row(fact, "decision", labels, "good", "Decision of the master", *text)
+            return _quorum_row(fact, labels, "Decision of the master", *text)
         if result.kind == "get" and count > result.primaries >= len(self._owners) > 0:
             text += (
                 "Every replica responded.",
@@ -381,7 +395,7 @@ class _OperationRowBuilder:
             replicas = f"all {counted(result.primaries, 'replica')} read"
             fallbacks = counted(count - result.primaries, "fallback")
             labels = (f"✓ {fallbacks} and {replicas}", f"✓ {replicas}", "✓ quorum")
-            return annotation_row(fact, "decision", labels, "good", "Quorum", *text)
+            return _quorum_row(fact, labels, "Quorum", *text)
         if result.primaries < count:
             text += (
                 "A fallback counts in place of an unavailable replica, so a read might miss the newest write.",
@@ -389,14 +403,15 @@ class _OperationRowBuilder:
             # A read can query more nodes than its quorum, in case they store a hint for the key.
             size = "" if result.kind == "get" else f": {count}"
             labels = (f"◇ sloppy quorum{size}", "sloppy quorum", "◇ sloppy")
-            return annotation_row(fact, "decision", labels, "warn", "Sloppy quorum", *text)
+            row = annotation_row(fact, "decision", labels, "warn", "Sloppy quorum", *text)
+            return replace(row, kind="sloppy quorum")
         # "2 of 2" would suggest full replication, even if a removal has shrunk the ring.
         size = counted(count, "node")
         if count < len(self._owners):
             size = f"{count} of {len(self._owners)}"
             text += (f"{fact.node} doesn't wait for the remaining replicas.",)
         labels = (f"✓ quorum: {size}", "✓ quorum")
-        return annotation_row(fact, "decision", labels, "good", "Quorum", *text)
+        return _quorum_row(fact, labels, "Quorum", *text)
 
     def _untraced_replica_rows(
         self, fact: Fact, result: OperationFinished
@@ -436,9 +451,9 @@ class _OperationRowBuilder:
             text += (f"The key has {result.siblings} siblings, which were written concurrently.",)
         if reason := failure_reason(result):
             text += (f"The reason is: {reason}.",)
-        return SequenceRow(
-            fact, "reply", fact.node, CLIENT, labels, result_role(result), "Response", text
-        )
+        role = result_role(result)
+        row = SequenceRow(fact, "reply", fact.node, CLIENT, labels, role, "Response", text)
+        return replace(row, kind=_result_kind(result))
 
     def _note_rows(self, fact: Fact) -> Iterator[SequenceRow]:
         match fact.payload:
@@ -464,6 +479,11 @@ class _OperationRowBuilder:
                 yield annotation_row(fact, "note", ("read repair",), "warn", "Read repair", *text)
             case _:
                 pass
+
+
+def _quorum_row(fact: Fact, labels: tuple[str, ...], title: str, *explanation: str) -> SequenceRow:
+    row = annotation_row(fact, "decision", labels, "good", title, *explanation)
+    return replace(row, kind="quorum")
 
 
 def _failure_row(fact: Fact, result: OperationFinished) -> SequenceRow:

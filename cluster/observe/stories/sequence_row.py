@@ -10,6 +10,17 @@ from cluster.facts.envelope import Fact
 from cluster.values.members import NodeId
 
 RowShape = Literal["request", "reply", "decision", "note"]
+RowKind = Literal[
+    "plain",
+    "hint",  # A write to a fallback node.
+    "read repair",  # A write to a replica that a read found to be outdated.
+    "uncounted reply",  # A reply that has no effect on any result.
+    "unknown outcome",  # The result of a write that might have been stored.
+    "quorum",  # The decision that an operation has succeeded.
+    "sloppy quorum",  # Likewise, but a fallback node was counted.
+    "delayed message",  # An application's message that was held, lost or not answered in time.
+    "abnormal exit",  # A signal that an application's process has crashed.
+]
 Ending = Literal["arrived", "lost", "in flight", "unknown"]
 UNFINISHED_HEADS: Final[dict[Ending, str]] = {"lost": "✕", "in flight": "●", "unknown": "?"}
 
@@ -40,6 +51,11 @@ class SequenceRow(Struct, frozen=True):
     """The node that has a counted copy, if only its coordinator reported that copy."""
     is_outdated: bool = False
     """Whether the row is a reply to a read that lacked a version."""
+    kind: RowKind = "plain"
+    value_labels: tuple[str, ...] = ()
+    """Those of the `labels` that end with the written value."""
+    count_labels: tuple[str, ...] = ()
+    """Those of the `labels` that begin with `copy_number` and a noun, for a peer's current copy."""
 
     @property
     def is_arrow(self) -> bool:

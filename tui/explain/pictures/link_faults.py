@@ -87,9 +87,11 @@ def _slow_rows(slow: NodeId, messages: tuple[ProbeMessage, ...]) -> tuple[Step, 
     for message in messages:
         if message.kind == "ack":
             took = latency(message.round_trip_us)
-            role = "warn" if message.source == slow else "good"
+            is_slow = message.source == slow
+            role = "warn" if is_slow else "good"
             row = _arrow(message, (f"reply after {took}", f"after {took}", took), role)
-            rows.append(row._replace(meaning=Meaning("round trip", count=message.round_trip_us)))
+            meaning = Meaning("round trip", count=message.round_trip_us)
+            rows.append(row._replace(meaning=meaning, weight="notable" if is_slow else "usual"))
         elif len(messages) == 1:
             rows.append(_arrow(message, ("ping, no reply in time", "ping"), GOSSIP))
         else:

@@ -106,7 +106,8 @@ def arrows(
     at: int,
 ) -> Step:
     unique = tuple(Link(*each) for each in dict.fromkeys(links))
-    return Step(unique, labels, role, at=at, meaning=meaning)
+    weight = "notable" if meaning.kind == "followed hint" else "usual"
+    return Step(unique, labels, role, at=at, meaning=meaning, weight=weight)
 
 
 def gossip_rows(reports: Sequence[Report], labels: Labels) -> list[Step]:

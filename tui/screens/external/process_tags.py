@@ -76,7 +76,7 @@ def story_arrows(scene: Scene) -> tuple[Arrow, ...]:
     arrows: dict[frozenset[NodeId], Arrow] = {}
     for step in sorted(displayed_story(scene).steps, key=lambda step: step.rank):
         row = step.rows[0]
-        is_exit = row.role == "bad" and 0 < fault_at <= row.fact.at
+        is_exit = row.kind == "abnormal exit" and 0 < fault_at <= row.fact.at
         is_recent = scene.now - row.fact.at < _RECENT_US and row.fact.at >= fault_at
         if row.shape == "request" and is_exit:
             return (Arrow(row.source, row.target, row.topic, row.role),)

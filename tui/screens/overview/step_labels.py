@@ -156,9 +156,9 @@ def _longest_shaft(layout: ColumnLayout, spans: Sequence[Span]) -> range:
 def is_hint_arrow(step: Step) -> bool:
     """Return whether a step sends a write to a fallback node, with a remark about the absent node."""
     remark = step.remark
-    if remark is None or remark.meaning is None:
+    if remark is None or remark.meaning is None or step.meaning is None:
         return False
-    return remark.meaning.kind == "fallback" and remark.role == step.role
+    return remark.meaning.kind == "fallback" and remark.meaning.about == step.meaning.about
 
 
 def with_remark_on_arrow(layout: ColumnLayout, step: Step, remark: Remark) -> Step | None:

@@ -12,6 +12,7 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import CopyStored, OperationFinished
 from cluster.node.masters.replication import MasterWrites
 from cluster.observe.fold.fold import fold
+from cluster.observe.stories.message_wording import KnownValues
 from cluster.observe.stories.sequence import SequenceRow, sequence_diagram_of
 from cluster.observe.stories.story import CausalTrace
 from cluster.observe.stories.story_playback import earlier_period_label
@@ -23,6 +24,7 @@ from cluster.protocol.store.writes import Writes
 from cluster.values.members import NodeId
 from tests.support.world import World
 from tests.tui.traced import operations
+from tui.explain.write_steps import steps_of
 
 PUT = PutRequest(b"cat", b"red", trace=True)
 
@@ -169,3 +171,16 @@ def test_hinted_write_says_that_it_preceded_the_removal_of_the_replica() -> None
 
     world.until(lambda: lost not in world.owners(PUT.key), 120, "the removal")
     assert "ring change" in earlier_period_label(story, view_of(world), world.now)
+
+
+@pytest.mark.parametrize("value", ["tea", "ack", "stored", "reply"])
+def test_only_requests_carry_the_value_even_if_a_reply_ends_with_the_same_word(value: str) -> None:
+    world = cluster("masterless")
+    world.call("n1", PUT)
+    world.run(1)
+    view = view_of(world)
+    trace = stories(view, world)[-1]
+    steps = steps_of(trace, sequence_diagram_of(trace, view, KnownValues(value)), can_respond=True)
+    arrows = [step for step in steps if step.links]
+    carrying = [step for step in arrows if step.meaning and step.meaning.values]
+    assert carrying == [step for step in arrows if not step.is_reply]
