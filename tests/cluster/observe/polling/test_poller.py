@@ -6,7 +6,7 @@ import asyncio
 import errno
 import selectors
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable, Coroutine
 from functools import wraps
 from typing import Any
 from unittest.mock import AsyncMock, Mock, patch
@@ -29,7 +29,7 @@ class VirtualSelector(selectors.DefaultSelector):
         return []
 
 
-def in_virtual_time(test: Callable[[], Awaitable[None]]) -> Callable[[], None]:
+def in_virtual_time(test: Callable[[], Coroutine[Any, Any, None]]) -> Callable[[], None]:
     @wraps(test)
     def run() -> None:
         selector = VirtualSelector()
@@ -37,10 +37,9 @@ def in_virtual_time(test: Callable[[], Awaitable[None]]) -> Callable[[], None]:
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(loop, "time", lambda: selector.now)
             patch.setattr(clock, "now", lambda: round(selector.now * 1e6))
-            try:
-                loop.run_until_complete(test())
-            finally:
-                loop.close()
+            # Unlike `loop.close`, a runner first cancels the requests that are still pending.
+            with asyncio.Runner(loop_factory=lambda: loop) as runner:
+                runner.run(test())
 
     return run
 
