@@ -17,7 +17,7 @@ from cluster.observe.health.findings import assess_health
 from cluster.observe.state.system import engine_info, has_left, is_inspected
 from cluster.observe.stories.last_failure import FAILURE_MARKS, last_failure_time
 from cluster.observe.view.names import PROGRAM, Action, ScreenName
-from cluster.values.faults import BY_ORDER, ORDERS, FaultCommand
+from cluster.values.faults import BY_ORDER, ORDERS, FaultArguments, FaultCommand
 from tui.scene import Scene, can_enlarge, can_walk, has_stage_pictures
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from cluster.values.members import NodeId
 
 CommandArgument = Literal[
-    "nothing", "node", "pair", "side", "share", "node and time", "room", "moment", "speed", "key",
+    FaultArguments, "room", "moment", "speed", "key",
     "text", "theme", "glyphs", "motion", "key and value", "term", "quorums", "step", "cluster",
 ]  # fmt: skip
 """The kind of argument that follows a command's name."""
@@ -113,7 +113,7 @@ def undo_fault_command(scene: Scene) -> FaultCommand:
     if scene.foreign:
         return "undo"
     if has_cut_links(scene.view):
-        return "reconnect"
+        return "heal"
     return "undrain" if node_to_undrain(scene.view) else "undo"
 
 
@@ -131,7 +131,8 @@ def node_to_undrain(view: ClusterView) -> NodeId | None:
     latest = next((each for each in view.episodes.ids if each.kind in ("join", "drain")), None)
     if latest is None:
         return drained[-1]
-    has_later_fault = any(fault.at > latest.began for fault in view.casebook.lives.faults)
+    lives = view.casebook.lives
+    has_later_fault = any(fault.at > latest.began for fault in (*lives.faults, *lives.host_faults))
     if has_later_fault or latest.kind == "join":
         return None
     return latest.subject if latest.subject in drained else drained[-1]
@@ -209,7 +210,7 @@ def _kill_label(scene: Scene) -> str:
 
 
 def _undo_label(scene: Scene) -> str:
-    labels = {"reconnect": "heal", "undrain": "undo drain"}
+    labels = {"heal": "heal", "undrain": "undo drain"}
     return labels.get(undo_fault_command(scene), "undo")
 
 
@@ -371,7 +372,7 @@ class Key(Struct, frozen=True):
     def needs_process_control(self) -> bool:
         """Whether the action needs control of the nodes' processes."""
         fault = BY_ORDER.get(self.action)
-        return fault is not None and not fault.affects_network
+        return fault is not None and "inspected" not in fault.by
 
 
 _NODES: Final = _screens_except("compare")

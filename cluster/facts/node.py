@@ -1075,10 +1075,13 @@ class FaultInjected(Struct, frozen=True, array_like=True, tag="fault.inject"):
     detail: str = ""
     amounts: tuple[tuple[NodeId, int], ...] = ()
     """The node's active rules of this kind, as (peer, amount) pairs. An empty peer means all peers.
-    The amount is a loss in percent or a delay in milliseconds. Empty for other kinds of fault.
+    The amount is a loss in percent, or a delay or a clock offset in milliseconds. Empty for other
+    kinds of fault.
     """
     direction: Direction = "both"
     """The traffic between the subject and its peers that a cut drops."""
+    key: str = ""
+    """The key whose record was corrupted."""
 
 
 class FaultHealed(Struct, frozen=True, array_like=True, tag="fault.heal"):

@@ -17,6 +17,8 @@ NAME_CHARACTERS_MAX: Final = 100
 SHORT_CHARACTERS_MAX: Final = 40
 _NOT_TEXT: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 """Control characters, bidirectional controls, and the surrogates of invalid UTF-8."""
+QUOTED: Final = re.compile(r"""("(?:[^"\\]|\\.)*"|'[^']*')(?: +|$)""")
+"""A quoted argument of a command, with the spaces that follow it."""
 
 
 class KeyName(Struct, frozen=True, array_like=True, gc=False):
@@ -64,6 +66,22 @@ def escape_stored_key(key: str | bytes) -> str:
 def is_text(text: str) -> bool:
     """Return whether prompts and links accept the text. It can have special spaces and joiners."""
     return _NOT_TEXT.search(text) is None
+
+
+def unquote(text: str) -> str:
+    """Remove the quotes around a whole argument. Any other text is taken literally."""
+    match = QUOTED.fullmatch(text)
+    if match is None:
+        return text
+    inner = match[1][1:-1]
+    return re.sub(r'\\(["\\])', r"\1", inner) if text[0] == '"' else inner
+
+
+def quote(key: str) -> str:
+    """Return a key as the argument of a command, in quotes unless it is one plain word."""
+    if re.fullmatch(r"[^\s\"']+", key):
+        return key
+    return '"{}"'.format(re.sub(r'(["\\])', r"\\\1", key))
 
 
 def _escape_character(character: str) -> str:

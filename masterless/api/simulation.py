@@ -27,10 +27,15 @@ from cluster.observe.view.model import ClusterView
 from cluster.protocol.effects import Response
 from cluster.protocol.inputs import SnapshotQuery
 from cluster.sim.cluster import SimulatedCluster
+from cluster.sim.faults import FaultEpisodeInjector, node_names
 from cluster.sim.hosts import Host
-from cluster.sim.simulator import START, World
+from cluster.sim.interactive.manual_faults import ManualFaults
+from cluster.sim.simulator import FAULT_SOURCE, START, World
 from cluster.sim.stepping.gate import MessageGate, StepRefusedError
 from cluster.sim.stepping.steps import ANY, CLIENT, MESSAGE_KINDS, StepCommand
+from cluster.values.fault_actions import FaultAction
+from cluster.values.fault_state import FaultRefusedError, RefusalCode
+from cluster.values.faults import FaultCommand
 from cluster.values.members import NodeId
 from masterless.api.simulated_transport import SIMULATION_LOCK, SimulatedTransport
 from masterless.api.status import Status
@@ -51,6 +56,11 @@ def _locked(method: Callable[P, T]) -> Callable[P, T]:
             return method(*args, **kwargs)
 
     return call
+
+
+def _pass_fact_of_node(on_fact: Callable[[Fact], None], fact: Fact) -> None:
+    if fact.node != FAULT_SOURCE:
+        on_fact(fact)
 
 
 class Simulation:
@@ -101,14 +111,14 @@ class Simulation:
         self._behaviours = self._load_rooms(rooms)
         self._interrupt: KeyboardInterrupt | None = None
         self._world = World(seed, config)
-        self._split_sides: list[tuple[NodeId, ...]] = []
-        """The listed side of each active split. An added node is on the other side."""
         self._gate = MessageGate(self._world)
         if on_fact is not None:
-            self._world.watchers.append(on_fact)
-        self._cluster = SimulatedCluster(self._world)
+            self._world.watchers.append(partial(_pass_fact_of_node, on_fact))
+        episodes = FaultEpisodeInjector(self._world, ())
+        self._faults = ManualFaults(self._world, episodes)
+        self._cluster = SimulatedCluster(self._world, episodes.expected)
         with SIMULATION_LOCK:
-            self._cluster.start_initial_nodes(nodes)
+            episodes.start_initial_nodes(node_names(nodes))
         self.wait_until_ready()
 
     def __enter__(self) -> Self:
@@ -272,84 +282,60 @@ class Simulation:
 
     # --- faults and membership -------------------------------------------------------------------
 
-    @_locked
     def kill(self, node: str) -> None:
         """Kill a node. Its disk remains."""
-        self._world.kill(self._live_host(node).name)
+        self._apply_fault("kill", node)
 
     @_locked
     def stop(self, node: str) -> None:
         """Stop a node as SIGTERM does, and run until it exits. It keeps its data and remains a member."""
-        host = self._live_host(node)
-        if host.paused:
-            raise ClusterError(f"{node} cannot stop while it is paused", "paused")
-        self._world.after(0, lambda: self._world.stop(node))
-        self._run_until(lambda: host.node is None, READY_WITHIN_S)
+        self._apply_fault("stop", node)
+        self._run_until(lambda: self._host(node).node is None, READY_WITHIN_S)
 
-    @_locked
     def wipe(self, node: str) -> None:
         """Kill a node if it is running, and erase its disk."""
-        if self._host(node).node is not None:
-            self.kill(node)
-        self._world.wipe_disk(node)
+        self._apply_fault("wipe", node)
 
     @_locked
     def start(self, node: str) -> None:
         """Restart a node that was killed or stopped."""
-        if self._host(node).node is not None:
-            raise ClusterError(f"{node} is already running", "already-running")
-        self._world.start(node, self._seeds(node))
+        self._apply_fault("start", node)
+        # An empty disk must not start in the same millisecond as the node's earlier process.
+        self._run_until(lambda: self._host(node).node is not None, READY_CHECK_S)
 
-    @_locked
     def pause(self, node: str) -> None:
         """Suspend a node. It accepts requests but doesn't respond."""
-        if self._live_host(node).paused:
-            raise ClusterError(f"{node} is already paused", "already-paused")
-        self._world.pause(node)
+        self._apply_fault("pause", node)
 
-    @_locked
     def resume(self, node: str) -> None:
         """Resume a paused node."""
-        if not self._live_host(node).paused:
-            raise ClusterError(f"{node} is not paused", "not-paused")
-        self._world.after(0, lambda: self._world.resume(node))
-        self._run_until(lambda: not self._host(node).paused, READY_CHECK_S)
+        self._apply_fault("resume", node)
 
-    @_locked
     def split(self, *nodes: str) -> None:
         """Partition the network between the given nodes and the rest. Clients reach both sides."""
-        side = tuple(self._host(node).name for node in nodes)
-        rest = tuple(NodeId(node) for node in self.nodes if node not in side)
-        if not side or not rest:
-            raise ClusterError("a split needs nodes on both sides", "one-sided-partition")
-        self._world.network.partition(side, rest)
-        self._split_sides.append(side)
+        self._apply_fault("split", *nodes, needless="already-cut")
 
-    @_locked
     def heal(self) -> None:
         """End all network partitions."""
-        self._world.network.heal()
-        self._split_sides.clear()
+        self._apply_fault("heal", needless="not-cut")
 
     @_locked
     def add(self) -> str:
         """Start an additional node, and return its name. During a split, it joins the unlisted side."""
-        name = f"n{len(self.nodes) + 1}"
-        for side in self._split_sides:
-            self._world.network.partition(side, (NodeId(name),))
-        self._cluster.start(name, self._seeds(name))
-        return name
+        self._apply_fault("add")
+        return self.nodes[-1]
 
-    def _seeds(self, name: str) -> tuple[str, ...]:
-        """Return the nodes through which a node joins, preferring those on its side of a split.
-
-        If no node is running, return all peers, so that a wiped node doesn't found another cluster.
-        """
-        running = [NodeId(node) for node in self.nodes if self._host(node).running]
-        if not running:
-            return tuple(node for node in self.nodes if node != name)
-        running.sort(key=lambda node: self._world.network.is_cut(NodeId(name), node))
-        return tuple(running[:3])
+    @_locked
+    def _apply_fault(
+        self, order: FaultCommand, *nodes: str, needless: RefusalCode | None = None
+    ) -> None:
+        """Run a fault command. The refusal `needless` means that the command has nothing to change."""
+        action = FaultAction(order, tuple(self._host(node).name for node in nodes))
+        try:
+            self._with_room_types_registered(lambda: self._faults.perform(action))
+        except FaultRefusedError as error:
+            if error.code != needless:
+                raise ClusterError(str(error), error.code) from None
 
     def _host(self, node: str) -> Host:
         check_type("a node", node, str, 'a name such as "n1"')
@@ -358,9 +344,3 @@ class Simulation:
                 f"there is no node {node}; the nodes are {', '.join(self.nodes)}", "unknown-node"
             )
         return self._world.host(node)
-
-    def _live_host(self, node: str) -> Host:
-        host = self._host(node)
-        if host.node is None:
-            raise ClusterError(f"{node} is not running", "not-running")
-        return host

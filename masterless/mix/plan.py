@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-from cluster.lab.beam.cluster import UNSUPPORTED, unsupported_fault_message
+from cluster.lab.beam.cluster import unsupported_fault_message
 from cluster.lab.beam.options import BeamOptions
 from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
@@ -138,8 +138,8 @@ def parse_fault_steps(inject_args: list[list[str]], options: BeamOptions) -> lis
         if alone:
             text = text.replace(START_ALONE, "start", 1)
         fault = parse_planned_fault(planned._replace(text=text), names)
-        if fault.order in UNSUPPORTED:
-            raise OptionError(f"--inject: {unsupported_fault_message(fault.order)}")
+        if message := unsupported_fault_message(fault.order):
+            raise OptionError(f"--inject: {message}")
         if fault.order == "add":
             names.append(options.node_name(len(names) + 1))
         steps.append(FaultStep(fault, planned.at_us / 1e6, alone=alone))

@@ -379,7 +379,7 @@ def _check_untriggerable_cues(
 
     Such a cue waits for a condition on a node, but no action affects that node.
     """
-    if any(act.verb in ("split", "undo", "heal", "reconnect") for act in actions):
+    if any(act.verb in ("split", "undo", "heal") for act in actions):
         return
     touched = {name for act in actions for name in act.targets}
     for cue in slide.cues:

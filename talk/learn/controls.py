@@ -61,8 +61,6 @@ def matches_fault(action: Act, fault: FaultAction, members: Collection[str]) -> 
     match fault.order, expected.order:
         case "undo", order:
             return order in _REPAIRS
-        case "reconnect", "heal":
-            return True
         case "pause", "resume":
             return fault.nodes == expected.nodes
         case "split", "split":  # Either side describes the same split.

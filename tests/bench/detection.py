@@ -95,7 +95,7 @@ async def kills(nodes: int, repeats: int) -> bool:
             await settled(on)
             trial = Trial(on, subject)
             on.quiz.start_measuring_ack_gap()
-            await on.lab.kill(subject)
+            await on.lab.apply("kill", subject)
             await on.until(dead_to_all(on, subject), f"{subject} is marked as dead by all peers")
             at = trial.acted_at(FaultInjected)
             if not on.disk.stalled(at, now()):
@@ -103,7 +103,7 @@ async def kills(nodes: int, repeats: int) -> bool:
             suspected.append(trial.first_suspicion(at))
             dead.append(trial.last_to_hold(MemberState.DEAD, at))
             trial = Trial(on, subject)
-            await on.lab.restart(subject)
+            await on.lab.apply("start", subject)
             await settled(on)
             back.append(trial.last_to_hold(MemberState.ALIVE, trial.running_at()))
     ok = [
@@ -125,14 +125,14 @@ async def hangs(nodes: int, repeats: int) -> bool:
             await settled(on)
             trial = Trial(on, subject)
             on.quiz.start_measuring_ack_gap()
-            await on.lab.pause(subject)
+            await on.lab.apply("pause", subject)
             await on.until(dead_to_all(on, subject), f"{subject} is marked as dead by all peers")
             at = trial.acted_at(FaultInjected)
             if not on.disk.stalled(at, now()):
                 outage.append(on.quiz.longest_ack_gap_us() / US)
             dead.append(trial.last_to_hold(MemberState.DEAD, at))
             trial = Trial(on, subject)
-            await on.lab.resume(subject)
+            await on.lab.apply("resume", subject)
             await settled(on)
             back.append(trial.last_to_hold(MemberState.ALIVE, trial.acted_at(FaultHealed)))
     ok = [
@@ -151,10 +151,10 @@ async def short_pauses(nodes: int, repeats: int) -> bool:
             subject = on.lab.nodes.names()[number % nodes]
             await settled(on)
             trial = Trial(on, subject)
-            await on.lab.pause(subject)
+            await on.lab.apply("pause", subject)
             end = on.view.at + 2_000_000
             await on.until(lambda end=end: on.view.at >= end, "two seconds have passed")
-            await on.lab.resume(subject)
+            await on.lab.apply("resume", subject)
             await settled(on)
             said = [f.payload for f in trial.facts() if isinstance(f.payload, MemberChanged)]
             deaths.append(sum(1 for each in said if each.claim.state is MemberState.DEAD))
@@ -170,11 +170,11 @@ async def joins(nodes: int, repeats: int) -> bool:
         for _ in range(repeats):
             await settled(on)
             trial = Trial(on, NodeId(""))
-            await on.lab.add_node()
+            await on.lab.apply("add")
             trial.subject = on.lab.nodes.names()[-1]
             await settled(on)
             seen.append(trial.last_to_hold(MemberState.ALIVE, trial.running_at()))
-            await on.lab.leave(trial.subject)
+            await on.lab.apply("leave", trial.subject)
     name = "join: alive in every view after its ready line"
     usual = figure(name, seen, "s", budget=1.0, worst=False)
     return figure(f"{name}, worst case", seen, "s", budget=2.0) and usual

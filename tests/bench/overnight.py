@@ -31,6 +31,7 @@ from cluster.observe.wording.incident_summary import outage_and_recovery_us
 from cluster.runtime import clock
 from cluster.runtime.demo_workload import demo_room_names
 from cluster.runtime.tasks import cancel_and_wait
+from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
 from cluster.values.rooms import room_topic
 from masterless.cli.commands.plain import _ViewFeed
@@ -60,10 +61,10 @@ class ObservedDemo:
 
     async def measure_recovery_s(self) -> float:
         await asyncio.sleep(SETTLE_S)
-        await self.demo.kill(VICTIM)
+        await self.demo.lab.apply("kill", VICTIM)
         await asyncio.sleep(DOWN_S)
         restarted_at = clock.now()
-        await self.demo.restart(VICTIM)
+        await self.demo.apply_fault(FaultAction("start", (VICTIM,)))
         async with asyncio.timeout(120):
             while True:
                 await asyncio.sleep(0.5)

@@ -40,11 +40,11 @@ async def play_for(players: Players, seconds: float) -> None:
 async def killed(on: Stage, lab: Lab, players: Players, victim: NodeId) -> bool:
     await asyncio.gather(*(players.say(room, {"scores": {}}) for room in players.rooms))
     mine: list[Room] = [room for room in players.rooms if room.node == victim]
-    await lab.kill(victim)
+    await lab.apply("kill", victim)
     took = await players.serving_after(mine)
     print(f"{victim}: {len(mine)} rooms, p50 {median(took):.2f} s, worst {max(took):.2f} s")
     ok = figure(f"kill -9: a room of {victim} serves again", took, "s", budget=4.0)
-    await lab.restart(victim)
+    await lab.apply("start", victim)
     await settled(on)
     return ok
 
@@ -53,8 +53,8 @@ async def rolled(on: Stage, lab: Lab, players: Players) -> bool:
     answered, failed = players.answered, players.failed
     players.latencies.clear()
     for name in lab.nodes.names():
-        await lab.leave(name)
-        await lab.restart(name)
+        await lab.apply("leave", name)
+        await lab.apply("start", name)
         await settled(on)
     good, bad = players.answered - answered, players.failed - failed
     share = 100 * good / max(1, good + bad)

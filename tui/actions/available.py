@@ -12,7 +12,7 @@ from cluster.observe.view.format import capitalized
 from cluster.observe.view.names import SCREEN_TITLES, TAB_DIGITS, Action, ScreenName, Submenu
 from tui.actions.commands import PressKey
 from tui.actions.data import data_offers, key_offers, quorum_offers
-from tui.actions.faults import cut_offers, node_offers, split_offers
+from tui.actions.faults import cut_offers, host_offers, node_offers, split_offers
 from tui.actions.model import CANCEL, Offer, OpenSubmenu, SelectNode
 from tui.actions.steps import step_offers
 from tui.keymap import KEYS, controls_simulation, footer_label, is_available, undo_fault_command
@@ -23,6 +23,7 @@ _CLUSTER_ACTIONS: Final[tuple[Action, ...]] = (
 )  # fmt: skip
 _SUBMENUS: Final[dict[Submenu, Callable[[Scene], Iterable[Offer]]]] = {
     "cut": cut_offers,
+    "host": host_offers,
     "key": key_offers,
     "quorums": quorum_offers,
 }
@@ -87,7 +88,7 @@ def _shortcut_offers(
             continue
         label = capitalized(footer_label(key, scene, screen))
         if action == "undo":
-            heals = undo_fault_command(scene) == "reconnect"
+            heals = undo_fault_command(scene) == "heal"
             label = "Heal the network" if heals else "Undo a fault or node change"
         elif action == "talk":
             label = "Present the talk"

@@ -23,6 +23,7 @@ from cluster.protocol.effects import Response
 from cluster.protocol.inputs import Request
 from cluster.protocol.messages import BroadcastItem, Refusal, RoomRequest
 from cluster.protocol.store.operations import DataRequest
+from cluster.runtime.host_faults import HostFaults
 from cluster.runtime.http_api.preconditions import (
     CONDITION_HEADERS,
     RequestPreconditions,
@@ -270,6 +271,15 @@ class ServedNode(Protocol):
 
     def faults_for_all_peers(self) -> tuple[FaultKind, ...]:
         """Return the kinds of the active faults that were injected without a list of peers."""
+        ...
+
+    @property
+    def host_faults(self) -> HostFaults | None:
+        """The faults of the node's disk and clock, or None if the node doesn't accept them."""
+        ...
+
+    def report_host_faults(self) -> ActiveFaultDescriptions:
+        """Apply a change of `host_faults`, and return the active faults."""
         ...
 
 

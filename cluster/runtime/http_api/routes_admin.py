@@ -38,7 +38,7 @@ from cluster.runtime.http_api.http import (
     submit_to_node,
 )
 from cluster.util.undecodable import UNDECODABLE, describe_validation_error
-from cluster.values.faults import DELAY_MS_MAX, FAULTS, FaultKind
+from cluster.values.faults import DELAY_MS_MAX, FAULTS, ActiveFaultDescriptions, FaultKind
 from cluster.values.members import Address, EpochAndSeq, NodeId
 
 RESOLVE_S: Final = 2.0
@@ -93,6 +93,9 @@ class _Fault(Struct, frozen=True, forbid_unknown_fields=True):
     direction: Direction = "both"
     fraction: Annotated[float, Meta(ge=0, le=1)] = 0.0
     delay_ms: Annotated[int, Meta(ge=0, le=DELAY_MS_MAX)] = 0
+    amount_ms: int = 0
+    ends: bool = False
+    key: Annotated[str, Meta(max_length=65_536)] = ""
 
 
 _Command = _Join | _Leave | _Drain | _Undrain | _Forget | _AcceptLoss | _Transfer | _Hold
@@ -155,8 +158,17 @@ async def post_fault(api: ApiContext, _rest: str, request: HttpRequest) -> HttpR
     node = api.node
     _check_faults_allowed(node)
     parsed = _decode_body(_faults, request.body)
-    if "node" not in FAULTS[parsed.kind].by:
-        raise HttpError(400, "bad order", f"a node cannot apply the {parsed.kind} fault to itself")
+    try:
+        if "node" in FAULTS[parsed.kind].by:
+            in_force = _apply_link_fault(node, parsed)
+        else:
+            in_force = _apply_host_fault(node, parsed)
+    except ValueError as error:
+        raise HttpError(400, "bad fault", str(error)) from None
+    return json_response({"in_force": in_force, "for_all_peers": node.faults_for_all_peers()})
+
+
+def _apply_link_fault(node: ServedNode, parsed: _Fault) -> ActiveFaultDescriptions:
     peers = tuple(NodeId(peer) for peer in parsed.peers)
     if node.name in peers:
         raise HttpError(
@@ -164,13 +176,18 @@ async def post_fault(api: ApiContext, _rest: str, request: HttpRequest) -> HttpR
             "bad peer",
             f"the list of peers must not include {node.name}, the node that received this request",
         )
-    try:
-        in_force = node.fault(
-            parsed.kind, peers, parsed.direction, parsed.fraction, parsed.delay_ms
-        )
-    except ValueError as error:
-        raise HttpError(400, "bad fault", str(error)) from None
-    return json_response({"in_force": in_force, "for_all_peers": node.faults_for_all_peers()})
+    return node.fault(parsed.kind, peers, parsed.direction, parsed.fraction, parsed.delay_ms)
+
+
+def _apply_host_fault(node: ServedNode, parsed: _Fault) -> ActiveFaultDescriptions:
+    is_host_fault = FAULTS[parsed.kind].affects_host or parsed.kind == "corrupt"
+    if not is_host_fault or node.host_faults is None:
+        raise HttpError(400, "bad order", f"a node cannot apply the {parsed.kind} fault to itself")
+    if parsed.kind != "corrupt":
+        node.host_faults.set(parsed.kind, None if parsed.ends else parsed.amount_ms)
+    elif not node.host_faults.try_corrupt(parsed.key.encode()):
+        raise HttpError(404, "no record", "this node has no intact record of the key")
+    return node.report_host_faults()
 
 
 def _check_faults_allowed(node: ServedNode) -> None:

@@ -26,7 +26,8 @@ class CommitTimer:
         self._transaction_began_at = clock.now()
 
     def start(self) -> None:
-        self._started_at = clock.now()
+        """Start measuring, unless an injected delay of the same commit has already done so."""
+        self._started_at = self._started_at or clock.now()
 
     def stop(self) -> None:
         self._transaction_began_at = 0

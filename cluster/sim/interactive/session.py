@@ -64,7 +64,7 @@ from cluster.sim.interactive.commands import (
 )
 from cluster.sim.interactive.followed_key import BackgroundWrites, CopyObserver
 from cluster.sim.interactive.key_listing import SimulatedKeyScan
-from cluster.sim.interactive.manual_faults import FaultRefusedError, ManualFaults
+from cluster.sim.interactive.manual_faults import ManualFaults
 from cluster.sim.interactive.manual_requests import (
     ManualRequest,
     ManualRequests,
@@ -79,6 +79,7 @@ from cluster.sim.stepping.stepper import NODES_MAX, Stepper
 from cluster.sim.stepping.steps import StepCommand
 from cluster.sim.stepping.undo import UndoCheckpoints
 from cluster.values.fault_actions import FaultAction, Toggle, requested_fault
+from cluster.values.fault_state import FaultRefusedError
 from cluster.values.faults import LastingFault
 from cluster.values.members import Claim, MemberState, NodeId
 
@@ -241,7 +242,7 @@ class InteractiveSim:
         try:
             message = self._perform(action)
         except StepRefusedError as error:
-            raise FaultRefusedError(str(error)) from None
+            raise FaultRefusedError(str(error), "other") from None
         if not self.stepper.active:
             self._checkpoints.clear()
         self.done.append((at, action))

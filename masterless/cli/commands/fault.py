@@ -81,7 +81,7 @@ def add_fault_commands(commands: Commands) -> None:
 
 
 def _add_node_faults(verbs: Any) -> None:
-    for fault_type in supported_faults("shell"):
+    for fault_type in supported_faults("shell").values():
         if "node" not in fault_type.by:
             continue
         summary = LINK_FAULT_HELP.get(fault_type.kind, fault_type.help)

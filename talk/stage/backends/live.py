@@ -51,7 +51,6 @@ from talk.stage.backends.backend import (
 from talk.stage.backends.pair_worker import ExperimentWorkers
 from tui.dashboard.key_tab.key_inspector import read_replica
 
-UNDO_MAX: Final = 40
 FACTS_MAX: Final = 200_000
 """Maximum number of buffered facts. When the buffer is full, the oldest facts are dropped."""
 LAG_US: Final = 20_000
@@ -166,10 +165,8 @@ class LiveBackend:
         state.
         """
         try:
-            for _ in range(UNDO_MAX):
-                if not demo.next_undo_label():
-                    break
-                await demo.undo()
+            while demo.lab.can_undo:
+                await demo.apply_fault(FaultAction("undo"))
         except LabError:
             return False
         if self.crashed_node() or len(demo.http_addresses_by_node()) != spec.nodes:

@@ -39,7 +39,7 @@ def demo_lab(**options) -> Lab:
 @pytest.mark.slow
 @pytest.mark.usefixtures("no_processes")
 @pytest.mark.parametrize(
-    ("start", "skips_flush"),
+    ("start", "is_temporary"),
     [
         pytest.param(lambda _: demo_lab().start(), True, id="demo"),
         pytest.param(lambda data: demo_lab(data=data).start(), False, id="demo-with-kept-data"),
@@ -49,10 +49,10 @@ def demo_lab(**options) -> Lab:
         ),
     ],
 )
-async def test_only_a_temporary_demo_skips_the_flush(start, skips_flush, tmp_path: Path) -> None:
+async def test_only_a_temporary_demo_skips_the_flush(start, is_temporary, tmp_path: Path) -> None:
     with pytest.raises(LaunchedError) as launched:
         await start(str(tmp_path))
-    assert (FLAG in launched.value.args[0]) == skips_flush
+    assert (FLAG in launched.value.args[0]) == is_temporary
 
 
 @pytest.mark.usefixtures("no_processes")
@@ -95,7 +95,7 @@ async def test_temporary_demo_keeps_every_write_if_all_nodes_are_killed() -> Non
                 await writer.put(key, key)
             await asyncio.gather(*map(lab.kill, lab.nodes.names()))
         for name in lab.nodes.names():
-            await lab.restart(name)
+            await lab.apply("start", name)
         assert await lab.wait_until_serving()
         async with client() as reader:
             assert [(await reader.get(key)).text for key in keys] == keys

@@ -67,7 +67,7 @@ async def test_view_tracks_rooms_when_their_node_dies_and_restarts() -> None:
             assert rooms_in_view(on) == await rooms_from_api(on)
             mine = [n for n, (node, _) in rooms_in_view(on).items() if node == N3]
             assert mine
-            await on.lab.kill(N3)
+            await on.lab.apply("kill", N3)
             await on.until(lambda: bool(on.view.rooms.recoveries), "the death is known")
             await on.until(lambda: on.view.rooms.recoveries[-1].ended > 0, "its rooms serve again")
             recovery = on.view.rooms.recoveries[-1]
@@ -79,7 +79,7 @@ async def test_view_tracks_rooms_when_their_node_dies_and_restarts() -> None:
             assert N3 not in {node for node, _ in rooms_in_view(on).values()}
             await on.until(lambda: settled(on), "every room runs at home without n3")
             assert rooms_in_view(on) == await rooms_from_api(on)
-            await on.lab.restart(N3)
+            await on.lab.apply("start", N3)
             await on.until(on.all_alive, "n3 is back", 60)
             await on.until(lambda: settled(on), "its rooms are home again", 60)
             assert rooms_in_view(on) == await rooms_from_api(on)

@@ -109,8 +109,8 @@ async def test_umbrella_in_a_subdirectory_runs_with_its_old_dependencies(
         await lab.compile()
         (node,) = await lab.start_nodes()
         assert f"1 1 only local {project}" in read_tail(lab.log_path(node.name))
-        await lab.kill(node.name)
-        await lab.restart(node.name)
+        await lab.apply("kill", node.name)
+        await lab.apply("start", node.name)
         assert f"2 2 only local {project}" in read_tail(lab.log_path(node.name))
     assert file_states(tmp_path) == before
 
@@ -156,8 +156,8 @@ async def test_old_node_keeps_its_code_despite_reloaders_and_an_old_pin(
         (node,) = await lab.start_nodes()
         for build in (lab.old, lab.current):
             lab.next_build = build
-            await lab.kill(node.name)
-            await lab.restart(node.name)
+            await lab.apply("kill", node.name)
+            await lab.apply("start", node.name)
         log = read_tail(lab.log_path(node.name))
     assert [line for line in log if line.startswith("runs")] == [
         "runs old",

@@ -238,8 +238,8 @@ def test_dashboard_audits_after_a_fault(tmp_path: Path, monkeypatch: pytest.Monk
             async def restart() -> None:
                 await facts.get()
                 await workload.suspend_writes()  # A write in flight can leave a file but no reply.
-                await session.lab.leave(node)
-                await session.lab.restart(node)
+                await session.lab.apply("leave", node)
+                await session.lab.apply("start", node)
                 workload.resume_writes()
                 while not workload.last_audit.lost:
                     await facts.get()

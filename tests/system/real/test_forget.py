@@ -19,7 +19,7 @@ async def test_forgotten_node_is_removed_and_can_rejoin_only_with_an_empty_disk(
         with pytest.raises(HttpApiError, match="n4") as rejected:
             await n1.forget(N4)
         assert rejected.value.status == 409
-        await play.lab.kill(N4)
+        await play.lab.apply("kill", N4)
         await play.until(
             lambda: play.view.nodes[N1].beliefs[N4].state is MemberState.DEAD,
             "n1 to mark n4 as dead",
@@ -27,13 +27,13 @@ async def test_forgotten_node_is_removed_and_can_rejoin_only_with_an_empty_disk(
         await n1.forget(N4)
         await play.until(lambda: N4 not in play.view.nodes, "n4 to leave the screen")
         await play.answers(20)
-        await play.lab.restart(N4)
+        await play.lab.apply("start", N4)
         old = play.lab.nodes.get(N4)
         await play.until(lambda: not play.lab.is_running(N4), "n4 to be refused")
         assert old.failure is not None
         assert (old.failure.error, old.failure.detail) == ("forgotten", old.exit_reason)
         old.data.rename(old.data.with_name("lost"))
-        await play.lab.restart(N4)
+        await play.lab.apply("start", N4)
         await play.until(play.all_alive, "n4 to be a new member")
         await play.answers(20)
         assert not (await play.quiz.check_lost_writes()).unreadable_keys

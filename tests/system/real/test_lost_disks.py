@@ -18,12 +18,12 @@ KEYS = [f"before-{number}" for number in range(40)]
 
 async def power_cut(on: Stage) -> None:
     for name in (N1, N2, N3):
-        await on.lab.kill(name)
+        await on.lab.apply("kill", name)
 
 
 async def start(on: Stage) -> None:
     for name in (N1, N2, N3):
-        await on.lab.restart(name)
+        await on.lab.apply("start", name)
     await on.until(on.all_alive, "all to be back")
 
 

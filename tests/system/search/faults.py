@@ -57,8 +57,8 @@ class Faults(FaultEpisodeInjector):
         self._numbers = count(1)
 
     def _start_node(self, name: str) -> None:
-        if name in self._leaving:  # A node that restarts joins again.
-            self._leaving.remove(name)
+        if name in self.leaving:  # A node that restarts joins again.
+            self.leaving.remove(name)
         if name in self.expected:  # The node might have left permanently during a fault.
             super()._start_node(name)
 

@@ -19,10 +19,10 @@ from cluster.observe.view.model import ClusterView
 from cluster.protocol.messages import DeleteRequest, ReadResponse
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.interactive.commands import Setup
-from cluster.sim.interactive.manual_faults import FaultRefusedError
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
+from cluster.values.fault_state import FaultRefusedError
 from cluster.values.members import NodeId
 from tests.system.truth.runs.wiretap import Wiretap, values_of
 from tui.explain.claims import check_guarantees

@@ -56,7 +56,7 @@ def draw_cuts(seed: int) -> Scenario:
     commands += [f"split {one},{other}", f"isolate {third}", f"kill {other}", f"pause {third}"]
     for command in rng.sample(commands, 4):
         steps += [command, rng.choice((0, 1, 5))]
-    steps += [5, rng.choice(("undo", "reconnect")), 6]
+    steps += [5, rng.choice(("undo", "heal")), 6]
     architecture = ARCHITECTURES[seed // 2 % len(ARCHITECTURES)] if seed % 2 else "masterless"
     return Scenario(tuple(steps), nodes=len(names), architecture=architecture, seed=seed)
 
@@ -93,7 +93,7 @@ def test_sides_match_the_links_under_overlapping_faults(seed: int) -> None:
 
 @pytest.mark.slow
 def test_incident_keeps_all_its_sides_after_the_heal() -> None:
-    *_, scene = run_of(Scenario(("cut n4 n2", "split n2,n4", 4, "reconnect", 3))).scenes()
+    *_, scene = run_of(Scenario(("cut n4 n2", "split n2,n4", 4, "heal", 3))).scenes()
     assert [each.sides for each in scene.view.incidents] == [(("n1", "n3", "n5"), ("n2",), ("n4",))]
 
 

@@ -47,7 +47,7 @@ def screen_text(name: ScreenName, scene: Scene) -> str:
 @pytest.mark.parametrize(
     "steps",
     [
-        ("wipe n3", 1, "split n1,n2", 5, "start n3", 2, "reconnect", 3),
+        ("wipe n3", 1, "split n1,n2", 5, "start n3", 2, "heal", 3),
         (*WIPE, "kill n2", 1, "start n2", 3, "kill n3", 1, "start n3", 3),
     ],
 )

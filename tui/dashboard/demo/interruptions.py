@@ -23,8 +23,8 @@ class FaultWatch:
 
     def expect(self, fault: FaultAction) -> None:
         """Announce an action that the experiment is about to perform."""
-        if fault.order in ("split", "reconnect"):
-            self._expected.add(FaultAction("reconnect"))
+        if fault.order in ("split", "heal"):
+            self._expected.add(FaultAction("heal"))
             self._has_split = True
         elif fault.nodes:
             self._expected.add(FaultAction("start", fault.nodes))

@@ -149,8 +149,6 @@ class ExperimentRunner:
         run = self.progress.active_run
         if run is None:
             return False
-        if fault == FaultAction("heal"):
-            fault = FaultAction("reconnect")
         for index, move in enumerate(run.experiment.moves[run.index :], start=run.index):
             is_granted = index < run.granted
             if fault == self._fault_of(run, move) and (is_granted or move.key is not None):
@@ -318,7 +316,7 @@ class ExperimentRunner:
                 view = self._feed.view
                 return FaultAction("split", smaller_half(view, view.followed.key))
             case "heal":
-                return FaultAction("reconnect")
+                return FaultAction("heal")
             case "add":
                 return FaultAction("add")
             case "wipe" | "write" | "read" | "release" | "open" | "look" | "compare":

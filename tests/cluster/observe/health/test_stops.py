@@ -11,9 +11,10 @@ from cluster.observe.health.verdict import verdict
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.view.model import ClusterView
 from cluster.sim.interactive.commands import Setup as SimSetup
-from cluster.sim.interactive.manual_faults import FaultRefusedError, ManualFaults
+from cluster.sim.interactive.manual_faults import ManualFaults
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import parse_fault
+from cluster.values.fault_state import FaultRefusedError
 from masterless import RequestError, Simulation
 from tests.system.procedures.deployment import Setup
 from tests.system.procedures.shutdowns import Shutdown

@@ -61,7 +61,7 @@ async def test_shopping_list_example_survives_a_node_failure() -> None:
         try:
             for item in ("milk", "Käse"):
                 await shop("want", item)
-            await on.lab.kill(NodeId("n1"))
+            await on.lab.apply("kill", NodeId("n1"))
             await shop("want", "tea")
             await shop("buy", "milk")
             assert await shop("list") == "Käse\ntea\n"

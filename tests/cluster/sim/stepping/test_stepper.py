@@ -20,11 +20,11 @@ from cluster.protocol.inputs import Input, LinkClosed, PacketReceived
 from cluster.protocol.messages import KINDS, Refusal, WriteResponse
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.interactive.commands import AdvanceTime, Rewind, Setup
-from cluster.sim.interactive.manual_faults import FaultRefusedError
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import InteractiveSim, WatchSession
 from cluster.sim.simulator import START
 from cluster.sim.stepping.steps import StepCommand, StepState, StepVerb, parse_step
+from cluster.values.fault_state import FaultRefusedError
 from cluster.values.members import NodeId
 from tests.cluster.sim.stepping.support import action, play, stepping
 

@@ -46,11 +46,11 @@ async def test_rooms_of_a_killed_node_recover_with_every_answer() -> None:
         await asyncio.gather(*(players.say(room, {"scores": {}}) for room in players.rooms))
         mine = [room for room in players.rooms if room.node == "n3"]
         assert mine
-        await on.lab.kill(NodeId("n3"))
+        await on.lab.apply("kill", NodeId("n3"))
         took = await players.serving_after(mine)
         assert max(took) < 30
         await more(players, 60)
-        await on.lab.restart(NodeId("n3"))
+        await on.lab.apply("start", NodeId("n3"))
         await on.until(on.all_alive, "everyone agrees", 60)
         await more(players, 60)
         await players.stop()
@@ -62,8 +62,8 @@ async def test_rolling_restart_loses_no_answer_and_fails_few_calls() -> None:
     async with show(40) as (on, players):
         await more(players, 40)
         for name in on.lab.nodes.names():
-            await on.lab.leave(name)
-            await on.lab.restart(name)
+            await on.lab.apply("leave", name)
+            await on.lab.apply("start", name)
             await on.until(on.all_alive, "everyone agrees", 60)
             await on.until(lambda: on.hints() == 0 and on.filling() == 0, "copies are whole", 60)
             await more(players, 20)

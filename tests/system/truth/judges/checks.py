@@ -16,9 +16,9 @@ from cluster.observe.view.format import NAME
 from cluster.observe.view.names import ScreenName
 from cluster.observe.wording.incident_summary import stage_count_text_and_verb
 from cluster.protocol.store.ring import fixed_master, partition_of
-from cluster.sim.interactive.manual_faults import CUTS, FaultRefusedError
 from cluster.values.fault_actions import FaultAction, FaultRequest, toggle_if_repeated
-from cluster.values.faults import ORDERS
+from cluster.values.fault_state import FaultRefusedError
+from cluster.values.faults import CUTTING, ORDERS
 from cluster.values.members import NodeId
 from tests.system.truth.judges.sides_checks import sides_match_links
 from tests.system.truth.judges.skip_checks import unneeded_stages
@@ -284,7 +284,7 @@ def footer_keys(run: Run, scene: Scene) -> Faults:
 
 def press(run: Run, scene: Scene, action: str, label: str) -> Faults:
     def cuts() -> int:
-        return sum(episode.kind in CUTS for episode in run.simulation.faults.active_episodes())
+        return sum(episode.kind in CUTTING for episode in run.simulation.faults.active_episodes())
 
     verb, _, named = label.partition(" ")
     if verb in ("add", "undo"):  # These labels name no node and no fault.

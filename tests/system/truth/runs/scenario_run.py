@@ -19,8 +19,8 @@ from typing import Final
 
 from cluster.config import SECOND
 from cluster.sim.interactive.commands import Setup
-from cluster.sim.interactive.manual_faults import FaultRefusedError
 from cluster.values.fault_actions import parse_fault, toggle_if_repeated
+from cluster.values.fault_state import FaultRefusedError
 from cluster.values.members import ALIVE, SUSPECT, NodeId
 from tests.system.truth.data import Requests, marker_holders
 from tests.system.truth.outputs import banner_of

@@ -19,9 +19,9 @@ _REPAIRS: Final = {
     "kill": "start {}",
     "wipe": "start {}",
     "pause": "resume {}",
-    "cut": "reconnect",
-    "isolate": "reconnect",
-    "split": "reconnect",
+    "cut": "heal",
+    "isolate": "heal",
+    "split": "heal",
 }
 
 Step = str | int
@@ -127,7 +127,7 @@ COMMANDS: Final[dict[str, tuple[Step, ...]]] = {
     "undrain": ("drain {spare}", 4, "undrain {spare}", 4),
     "leave": ("leave {spare}", 5),
     "cut": ("cut {a} {b}", 4, "heal", 4),
-    "one-way": ("cut {a} > {b}", 4, "reconnect", 4),
+    "one-way": ("cut {a} > {b}", 4, "heal", 4),
     "isolate": ("isolate {a}", 6, "undo", 4),
     "split": ("split {a},{b}", 6, "heal", 4),
     "lose": ("lose 20%", 4, "lose nothing", 4),
@@ -177,8 +177,8 @@ EXAMPLES: Final = {
     "one-replica": Scenario(("kill n4", 20), replicas=1),
     "five-replicas": Scenario(("kill n4", "kill n5", 5), replicas=5),
     "two-workers": Scenario(("kill n2", "kill n3", 10), architecture="primary", partitions=16),
-    "two-masters": Scenario(("split n1,n2", 6, "reconnect", 14), architecture="failover"),
-    "no-majority": Scenario((*_KILL_AND_SPLIT, "reconnect", 6), architecture="majority"),
+    "two-masters": Scenario(("split n1,n2", 6, "heal", 14), architecture="failover"),
+    "no-majority": Scenario((*_KILL_AND_SPLIT, "heal", 6), architecture="majority"),
     "only-master": Scenario(("kill n1", 5), architecture="single"),
     "every-disk": Scenario(
         ("wipe n1", "wipe n2", "wipe n3", "start n1", "start n2", "start n3", 4),

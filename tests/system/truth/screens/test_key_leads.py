@@ -18,7 +18,6 @@ from tests.system.truth.judges.walk_checks import DashboardRun, drawn_stop
 from tests.system.truth.runs.scenarios import Scenario
 from tests.system.truth.runs.schedules import Schedule
 from tests.tui.screens.overview.simulated import SimulatedCluster
-from tui.actions.faults import SLOW_MS
 from tui.draw.frame import Frame
 from tui.explain.background import OTHER_CLIENTS
 from tui.scene import Scene
@@ -125,7 +124,7 @@ def test_no_stop_of_a_split_leads_with_rooms() -> None:
 @pytest.mark.parametrize(
     "steps",
     [
-        (f"slow n4 {SLOW_MS}ms", 16, "slow n4 nothing", 4),
+        ("slow n4 500ms", 16, "slow n4 nothing", 4),
         ("split n1,n2", 8, "heal", 5),
         ("kill n4", 6),
     ],

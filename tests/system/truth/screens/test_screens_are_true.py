@@ -69,7 +69,7 @@ def test_frames_of_a_long_fault_are_true(
         pytest.param(2, 18, {1: "kill n4", 3: "kill n5", 15: "start n4"}, id="both-replicas"),
         pytest.param(2, 22, {1: "kill n4", 12: "kill n5"}, id="rebuilt-in-time"),
         pytest.param(3, 36, {1: "split n1,n2", 8: "add", 13: "kill n4", 27: "split n1,n3"}, id="kill-in-split"),
-        pytest.param(3, 14, {1: "split n1,n2", 6: "reconnect", 12: "cut n1,>,n2"}, id="cut-after-split"),
+        pytest.param(3, 14, {1: "split n1,n2", 6: "heal", 12: "cut n1,>,n2"}, id="cut-after-split"),
     ],
 )  # fmt: skip
 def test_frames_of_combined_faults_are_true(

@@ -69,7 +69,7 @@ def test_only_the_full_dashboard_says_that_a_stage_was_held() -> None:
     [
         (("kill n1", 2), "n1 killed"),
         (RETURN, "n1 is back"),
-        (("split n1,n2", 3, "reconnect", 4), "network healed"),
+        (("split n1,n2", 3, "heal", 4), "network healed"),
     ],
 )
 def test_status_names_the_latest_event(steps: tuple[str | int, ...], status: str) -> None:
