@@ -40,7 +40,6 @@ from masterless.mix.report import (
     describe_separation,
 )
 from masterless.mix.result import (
-    Alarm,
     CheckCode,
     CheckResult,
     Verdict,
@@ -55,6 +54,7 @@ from masterless.mix.timeline import (
     QUIET_US,
     Timeline,
     TimelineEvent,
+    alarm_of,
     describe_alarm,
     describe_retired,
     describe_vanished,
@@ -201,23 +201,20 @@ class FaultTest:
             if not (step.settles or self._is_gap_between_faults(step, following)):
                 continue
             await self._wait_for_fault_detection()
-            error = await self._settle(self._timeout_s)
-            if not error and self._missing_links():
+            unsettled = await self._settle(self._timeout_s)
+            if not unsettled and self._missing_links():
                 await self._wait_for_links()
-                error = await self._settle(self._timeout_s)
-            if error or not step.continues:
-                await self._check_recovery(step.title or self._fault_name(), error)
+                unsettled = await self._settle(self._timeout_s)
+            if unsettled or not step.continues:
+                await self._check_recovery(step.title or self._fault_name(), unsettled)
 
     async def prepare(self) -> None:
         """Wait for the cluster to form, and start the watcher and the workload."""
         timeline = self.timeline
         await self._session.driver.start()
         if not await self._cluster_settles_within(max(self._timeout_s, SETTLE_TIMEOUT_S)):
-            reason = timeline.unsettled_reason()
-            text = (
-                f"The cluster did not settle after its start, so no fault was injected: {reason}."
-            )
-            self._failures.append(Failure("not-settled", text))
+            opening = "The cluster did not settle after its start, so no fault was injected"
+            self._failures.append(timeline.unsettled_failure(opening))
             return
         await self._watcher.start()
         timeline.began, timeline.is_reporting = clock.now(), True
@@ -322,7 +319,7 @@ class FaultTest:
             return False
         return following.at_s - step.at_s >= SEPARATE_FAULTS_S
 
-    async def _settle(self, timeout_s: float) -> ErrorText:
+    async def _settle(self, timeout_s: float) -> Failure | None:
         with progress_if_slow(f"The cluster has not settled yet. Allowing {timeout_s:g} s in all…"):
             has_settled = await self._cluster_settles_within(timeout_s)
             if (
@@ -333,12 +330,12 @@ class FaultTest:
                 has_settled = await self._cluster_settles_within(QUIET_US / 1e6)
         if has_settled:
             self._on_settled(clock.now())
-            return ""
+            return None
         limit = f"{timeout_s:g} s of `{self._current_fault[-1].command}`"
-        reason = self.timeline.unsettled_reason()
+        opening = f"The cluster did not settle within {limit}"
         if self._has_undetected_link_cut():
-            reason = "a link is still cut"
-        return f"The cluster did not settle within {limit}: {reason}."
+            return Failure("not-settled", f"{opening}: a link is still cut.")
+        return self.timeline.unsettled_failure(opening)
 
     def _may_retire_names(self) -> bool:
         """Return whether a deploy has stopped its last old node, and may do without the old names."""
@@ -348,7 +345,7 @@ class FaultTest:
         running = [name for name in lab.nodes.names() if lab.is_running(name)]
         return bool(running) and self.timeline.upgraded_nodes.issuperset(running)
 
-    async def _check_recovery(self, fault: str, settle_error: ErrorText) -> None:
+    async def _check_recovery(self, fault: str, unsettled: Failure | None) -> None:
         """Check the data and Horde's children after the current fault, and end that fault."""
         self._links.begin_checks(self._session.mesh())
         failures = await self._audit(fault)
@@ -356,14 +353,14 @@ class FaultTest:
             self.timeline.emit_event("multiplied", describe_multiplied(children), clock.now())
             text = f"The children of {children.supervisor} multiplied after `{fault}`."
             failures.append(Failure("children-multiplied", text, fault))
-        if settle_error and self._data is not None:
+        if unsettled and self._data is not None:
             # The audit's reads start the processes that an application starts on demand.
             if not await self._settle(QUIET_US / 1e6):
-                settle_error = ""
-        elif not settle_error and not self.timeline.has_settled:  # A problem began in the audit.
-            settle_error = await self._settle(self._timeout_s)
-        if settle_error:
-            failures.append(Failure("not-settled", settle_error, fault))
+                unsettled = None
+        elif not unsettled and not self.timeline.has_settled:  # A problem began in the audit.
+            unsettled = await self._settle(self._timeout_s)
+        if unsettled:
+            failures.append(replace(unsettled, fault=fault))
         elif links := await self._wait_for_links():
             failures.append(Failure("not-connected", describe_disconnected(links, fault), fault))
         self._links.end_fault(fault, self._session.mesh())
@@ -476,11 +473,10 @@ class FaultTest:
             unverified.append(f"Horde's children could not be counted on {joined(nodes)}.")
         if self._links.separated_after:
             unverified.append(describe_separation(self._links.separated_after[0]))
-        alarms = [Alarm(a.code, a.subcode, describe_alarm(a), a.next_step) for a in timeline.alarms]
         result = CheckResult(
             passed=True,
             error="",
-            alarms=alarms,
+            alarms=[alarm_of(finding) for finding in timeline.alarms],
             missing_processes=[*timeline.missing_processes, *timeline.retired_names],
             unverified=[*unverified, *data_gaps(workload)],
             net_ticktime=self._session.lab.beam.tick_s or OTP_TICK_S,

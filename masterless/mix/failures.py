@@ -30,12 +30,23 @@ Direction = Literal["", "control", "upgrade", "rollback"]
 """The part of a deploy, or an empty string outside its series."""
 
 
+class Alarm(Struct, frozen=True):
+    code: str
+    subcode: str
+    text: str
+    next_step: str = ""
+    cause: str = ""
+    """The end of `text`, if the cause is known. A failure states only the rest."""
+
+
 class Failure(Struct, frozen=True):
     code: FailureCode
     text: str
     fault: str = ""
     """The fault after which the failure was found, or an empty string if no fault caused it."""
     direction: Direction = ""
+    alarm: Alarm | None = None
+    """The alarm that `text` gives as the reason why the cluster didn't settle."""
 
     @property
     def line(self) -> str:

@@ -117,7 +117,7 @@ def detail_lines(result: CheckResult) -> Iterator[str]:
     if result.otp_cause:
         yield f"Caused by OTP: {OTP_CAUSES[result.otp_cause]}"
     for alarm in result.alarms:
-        if not any(failure.text.endswith(alarm.text) for failure in result.failures):
+        if alarm.cause or all(failure.alarm != alarm for failure in result.failures):
             yield f"Alarm: {alarm.text}"
     for step in dict.fromkeys(alarm.next_step for alarm in result.alarms if alarm.next_step):
         yield f"In a running cluster: {step}."

@@ -15,7 +15,7 @@ from masterless.mix.children import MultipliedChildren
 from masterless.mix.data import FaultResult, WorkloadResult
 from masterless.mix.deploy_comparison import DeployResult
 from masterless.mix.evidence import FailureEvidence, LoggedException
-from masterless.mix.failures import Failure, first_of_each_code
+from masterless.mix.failures import Alarm, Failure, first_of_each_code
 from masterless.mix.rollback import RollbackResult
 from masterless.mix.shared_files import SharedFiles
 from masterless.mix.timeline import MissingProcess, ProcessOutage, TimelineEvent
@@ -36,13 +36,6 @@ COMMAND_FIELDS: Final = ("fault", "injected")
 
 Verdict = Literal["passed", "unverified", "failed"]
 CheckCode = Literal["settling", "names", "serving", "read-back", "invariant"]
-
-
-class Alarm(Struct, frozen=True):
-    code: str
-    subcode: str
-    text: str
-    next_step: str = ""
 
 
 class CheckResult(Struct, frozen=True):

@@ -17,6 +17,7 @@ from cluster.observe.state.data.client_writes import AUDIT_SUBCODES
 from cluster.observe.view.model import ClusterView
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding
+from masterless.mix.failures import Alarm, Failure
 from masterless.mix.source import is_global_registry
 
 QUIET_US: Final = 3_000_000
@@ -134,13 +135,15 @@ class Timeline:
     def has_settled(self) -> bool:
         return self._polled_at - self.quiet_since >= QUIET_US
 
-    def unsettled_reason(self) -> str:
-        """Return the main reason why the cluster hasn't settled, without a final period."""
+    def unsettled_failure(self, opening: str) -> Failure:
+        """Return a failure whose text continues `opening` with the main reason."""
         if missing := [(process.registry, process.name) for process in self.missing_processes]:
-            return f"{_describe_names(missing)} never came back"
+            return Failure("not-settled", f"{opening}: {_describe_names(missing)} never came back.")
         if self.alarms:
-            return self.alarms[0].impact
-        return "nodes were unresponsive, or connections or names kept changing"
+            first = self.alarms[0]
+            return Failure("not-settled", f"{opening}: {first.impact}.", alarm=alarm_of(first))
+        reason = "nodes were unresponsive, or connections or names kept changing"
+        return Failure("not-settled", f"{opening}: {reason}.")
 
     def emit_event(self, kind: EventKind, text: str, now: int) -> None:
         if self.is_reporting:
@@ -335,6 +338,11 @@ def describe_retired(processes: Sequence[MissingProcess]) -> str:
         f"{names} ended with the last old node. A name that no new node has registered might have "
         "been removed on purpose, so it fails the check only with --strict."
     )
+
+
+def alarm_of(finding: Finding) -> Alarm:
+    text = describe_alarm(finding)
+    return Alarm(finding.code, finding.subcode, text, finding.next_step, finding.cause)
 
 
 def describe_alarm(alarm: Finding) -> str:

@@ -339,7 +339,7 @@ def test_failure_names_the_missing_process() -> None:
     run.poll(processes=(NamedProcess(":global", ":invoices", C),))
     run.timeline.record_expected_processes(run.now)
     run.poll()
-    assert ":invoices" in run.timeline.unsettled_reason()
+    assert ":invoices" in run.timeline.unsettled_failure("").text
 
 
 @pytest.mark.slow

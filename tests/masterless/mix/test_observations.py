@@ -11,7 +11,8 @@ from cluster.values.members import NodeId
 from cluster.values.observer.writes import FaultAudit, NodeAudit, NodeWrites
 from masterless.mix.data import FaultResult, WorkloadResult, fault_result
 from masterless.mix.evidence import LoggedException
-from masterless.mix.result import Alarm, CheckResult, with_failures
+from masterless.mix.failures import Alarm
+from masterless.mix.result import CheckResult, with_failures
 from masterless.mix.returns import OutageUntilReturn, ReturnLog, present_nodes
 from masterless.mix.serving import compare
 from masterless.mix.summary import summary_lines

@@ -19,11 +19,10 @@ from masterless.mix.check import print_check_result
 from masterless.mix.children import ChildCensus, ChildKind
 from masterless.mix.data import FaultResult, WorkloadResult, fault_result
 from masterless.mix.evidence import FailureEvidence, LoggedException
-from masterless.mix.failures import Failure
+from masterless.mix.failures import Alarm, Failure
 from masterless.mix.report import describe_audit, report_lines
 from masterless.mix.result import (
     EXAMPLE_WORKLOAD,
-    Alarm,
     CheckResult,
     data_gaps,
     require_evidence,
@@ -125,11 +124,14 @@ def test_report_begins_with_the_failure_and_states_the_baseline_once() -> None:
 
 
 def test_summary_does_not_repeat_the_alarm_of_a_failure() -> None:
+    stopped = Alarm("a", "", "`shop` has stopped.")
     result = replace(
         PASSED,
         passed=False,
-        failures=[Failure("not-settled", "The cluster did not settle: `shop` has stopped.")],
-        alarms=[Alarm("a", "", "`shop` has stopped."), Alarm("b", "", "n2 is busy.")],
+        failures=[
+            Failure("not-settled", "`shop` has stopped, so it did not settle.", alarm=stopped)
+        ],
+        alarms=[stopped, Alarm("b", "", "n2 is busy.")],
     )
     summary = "\n".join(summary_lines(result))
     assert (summary.count("`shop` has stopped"), summary.count("n2 is busy")) == (1, 1)
