@@ -1082,6 +1082,10 @@ class FaultInjected(Struct, frozen=True, array_like=True, tag="fault.inject"):
     """The traffic between the subject and its peers that a cut drops."""
     key: str = ""
     """The key whose record was corrupted."""
+    active_faults: tuple[str, ...] | None = None
+    """Descriptions of all faults that are now active on the reporting node. None in the facts of a
+    launcher, and of nodes before release 0.17.
+    """
 
 
 class FaultHealed(Struct, frozen=True, array_like=True, tag="fault.heal"):
@@ -1090,3 +1094,5 @@ class FaultHealed(Struct, frozen=True, array_like=True, tag="fault.heal"):
     kind: FaultKind
     subject: NodeId
     peers: tuple[NodeId, ...] = ()
+    active_faults: tuple[str, ...] | None = None
+    """As in `FaultInjected`."""

@@ -361,8 +361,8 @@ KINDS: Final[dict[type[Struct], FactHandlers]] = dict((
     _room_handler_entry(SupervisorEscalated, log_lines.describe_supervisor_escalation),
     _handler_entry(RoomCounted, log_lines.describe_room_counts),
     # Observations by the fault injector, the workload and the dashboard
-    _handler_entry(FaultInjected, log_lines.describe_fault_injected, update_node=row.apply_fault_injected, update_view=ViewDraft.on_fault),
-    _handler_entry(FaultHealed, log_lines.describe_fault_healed, update_node=row.apply_fault_healed, update_view=ViewDraft.on_fault),
+    _handler_entry(FaultInjected, log_lines.describe_fault_injected, update_node=row.apply_fault_change, update_view=ViewDraft.on_fault),
+    _handler_entry(FaultHealed, log_lines.describe_fault_healed, update_node=row.apply_fault_change, update_view=ViewDraft.on_fault),
     _handler_entry(ProcessObserved, log_lines.describe_process_state, update_view=ViewDraft.on_process_observed),
     _handler_entry(
         WindowClosed,

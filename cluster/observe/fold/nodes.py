@@ -39,10 +39,10 @@ from cluster.facts.node import (
     TransferWaited,
     TreeCompared,
 )
+from cluster.observe.fold.older_faults import older_faults_after
 from cluster.observe.state.data.placement import partitions_by_node
 from cluster.observe.view.model import SAMPLES_US, Belief, NodeView, Sample
 from cluster.observe.view.trace import message_counts_by_family
-from cluster.values.faults import FaultKind
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import HintCount, TransferRow, TreeComparison
 
@@ -398,23 +398,10 @@ def apply_merkle_comparison(node: NodeView, fact: Fact, payload: TreeCompared) -
     return replace(node, trees=tuple(sorted(others, key=lambda comparison: comparison.peer)))
 
 
-def apply_fault_injected(node: NodeView, _: Fact, payload: FaultInjected) -> NodeView:
-    """Add the description of an injected network fault to the node's view."""
-    if amounts := payload.amounts:  # These replace the earlier rules of this kind.
-        unit = "% with" if payload.kind == "loss" else " ms to"
-        rules = (f"{payload.kind} {amount}{unit} {peer or 'everyone'}" for peer, amount in amounts)
-        return replace(node, faults=(*_faults_except(node, payload.kind), *rules))
-    description = f"{payload.kind} {' '.join(payload.peers) or payload.detail}".strip()
-    return node if description in node.faults else replace(node, faults=(*node.faults, description))
-
-
-def apply_fault_healed(node: NodeView, _: Fact, payload: FaultHealed) -> NodeView:
-    kept = () if payload.kind == "heal" else _faults_except(node, payload.kind)
-    return replace(node, faults=kept)
-
-
-def _faults_except(node: NodeView, kind: FaultKind) -> tuple[str, ...]:
-    return tuple(fault for fault in node.faults if not fault.startswith(kind))
+def apply_fault_change(node: NodeView, _: Fact, payload: FaultInjected | FaultHealed) -> NodeView:
+    if payload.active_faults is None:
+        return replace(node, faults=older_faults_after(node.faults, payload))
+    return replace(node, faults=payload.active_faults)
 
 
 class LastSeenTracker:

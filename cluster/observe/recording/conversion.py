@@ -1,7 +1,7 @@
 """Converts the facts and stored views of old recordings to the current fields.
 
-Old releases reported some information only as text. This is the only module that parses such text,
-and `cluster.observe.recording.reader.Recording` applies it to everything that it reads. Folds, checks and
+Old releases reported some information only as text. Only this module and `fold.older_faults` parse such
+text, and `cluster.observe.recording.reader.Recording` converts everything that it reads. Folds, checks and
 screens therefore read only fields and codes. If a recording lacks the information for a field, the
 field stays unknown. The file itself never changes.
 

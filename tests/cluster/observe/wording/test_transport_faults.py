@@ -10,8 +10,10 @@ from cluster.facts.node import FaultInjected
 from cluster.observe.fold.fold import describe_fact, fold
 from cluster.observe.view.model import LAB, ClusterView
 from cluster.observe.wording.event_rows import merge_lines
+from cluster.protocol.inputs import FaultChanged
 from cluster.values.faults import FaultKind
 from cluster.values.members import NOBODY, NodeId
+from tests.support.world import World
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
@@ -44,3 +46,12 @@ def test_log_has_the_loss_that_the_user_asked_for_and_not_the_share_of_one_end()
     assert view.events[0].text == "The links of n1 lose 50 % of their packets"
     (row,) = merge_lines(view.events, view.nodes)
     assert row.texts[0] == "50 % packet loss began on n1 and n2"
+
+
+def test_view_lists_the_faults_that_remain_after_a_heal() -> None:
+    world = World(1, seed=1)
+    active = "cut from n2", "cut from n3", "full disk"
+    for is_healed, faults in ((False, active), (True, active[1:])):
+        change = FaultChanged("cut", (N2,), "", is_healed, faults)
+        world.give(world.hosts[N1], change)
+        assert fold(ClusterView(), world.facts).nodes[N1].faults == faults
