@@ -90,9 +90,16 @@ class _GridPainter:
         return box
 
     def draw_arrows(
-        self, source: Box, targets: Sequence[Box], label: str, style: str = "accent"
+        self,
+        source: Box,
+        targets: Sequence[Box],
+        label: str,
+        style: str = "accent",
+        *,
+        is_lost: bool = False,
     ) -> None:
         """Draw an arrow that leaves `source` on the right and branches to every target."""
+        style = "bad" if is_lost else style
         start, end, y = source.right + 1, targets[0].x - 2, _middle_y(source)
         rows = [_middle_y(target) for target in targets]
         fork, top, bottom = end - 3, min(y, *rows), max(y, *rows)
@@ -100,7 +107,7 @@ class _GridPainter:
         for row in range(top, bottom + 1):
             ends = (row > top, row < bottom, row == y, row in rows)
             self.frame.text(fork, row, _junction_char(*ends), style)
-        head = SETS[self.scene.glyphs].dead if style == "bad" else "▶"
+        head = SETS[self.scene.glyphs].dead if is_lost else "▶"
         for row in rows:
             self.frame.text(fork + 1, row, f"──{head}", style, bold=True)
         if len(label) <= fork - start:
@@ -147,7 +154,7 @@ def _paint_single_node(grid: _GridPainter) -> DiagramCaption:
         clients,
         [machine._replace(y=clients.y, height=clients.height)],
         "",
-        "bad" if is_down else "accent",
+        is_lost=is_down,
     )
     if is_down:
         return "One node is a single point of failure: nothing is left to restart it."
@@ -159,7 +166,7 @@ def _paint_master(grid: _GridPainter) -> DiagramCaption:
     clients = grid.draw_tile(grid.cell_box(0, 1), "clients", fill=_CLIENTS)
     master = grid.draw_tile(grid.cell_box(1, 1), "n1", "master", _MASTER)
     workers = [grid.draw_tile(grid.cell_box(2, row), f"n{row + 2}", "worker") for row in range(3)]
-    grid.draw_arrows(clients, [master], "answers", "bad" if is_down else "accent")
+    grid.draw_arrows(clients, [master], "answers", is_lost=is_down)
     grid.draw_arrows(master, workers, "routes", "thread" if is_down else "accent")
     if is_down:
         return "The master is a single point of failure."

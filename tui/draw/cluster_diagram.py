@@ -22,6 +22,7 @@ class Arrow(NamedTuple):
     role: str
     lost: bool = False
     is_cut_link: bool = False
+    is_hint: bool = False
 
 
 class ClientBox(NamedTuple):

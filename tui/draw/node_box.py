@@ -172,10 +172,12 @@ def _paint_card(
     titles = [name, f"{node.symbol}{node.label}", node.label]
     is_body_full = node.stored is not None or bool(node.share) + len(node.tags) >= body.height
     is_state_or_role = bool(node.symbol) or node.is_new
+    captioned: list[str] = []
     if node.caption and is_state_or_role and is_body_full:
         # The caption of a node that is down says more than its symbol.
         short_name = node.label if node.condition == "down" else f"{node.symbol}{node.label}"
-        titles[:0] = [f"{name} {node.caption}", f"{short_name} {node.caption}"]
+        captioned = [f"{name} {node.caption}", f"{short_name} {node.caption}"]
+        titles[:0] = captioned
     if is_pointed:
         pointed = [f"▸{title}" for title in titles]
         if (
@@ -183,6 +185,7 @@ def _paint_card(
         ):  # A killed node is usually selected, and the cause matters more.
             pointed[2:2] = titles[:2]
         titles = pointed + titles
+        captioned += pointed[: len(captioned)]
     title = first_fitting(titles, box.width)
     if node.stored is None and not (node.caption or node.share or node.tags):
         paint_centred(frame, box, title, style)  # An empty body would mean "stores nothing".
@@ -190,7 +193,7 @@ def _paint_card(
     paint_centred(frame, header, title, style)
     if node.stored is not None:
         _paint_stored_value(frame, node.stored, body)
-    elif title.endswith(f" {node.caption}"):
+    elif title in captioned:
         _paint_details(frame, node._replace(caption=""), body)
     else:
         _paint_details(frame, node, body)

@@ -33,8 +33,6 @@ ClaimMark = Literal["yes", "no", "open", "pending"]
 """
 NO_WRITE_LOST: Final = "No acknowledged write lost"
 ALL_DATA_REACHABLE: Final = "All data is reachable"
-_REPLICA_LABELS: Final = ("diverged", "outdated", "catching up")
-"""The labels of replicas that lack data, worst first."""
 _SIDES_MAX: Final = 3
 """Number of sides of a split up to which each side has its own check."""
 
@@ -271,9 +269,10 @@ def _check_replicas_current(scene: Scene) -> GuaranteeResult | None:
     outdated = outdated_replicas(scene.view)
     if not outdated:
         return None
-    label = min((each.label for each in outdated.values()), key=_REPLICA_LABELS.index)
+    worst = min(outdated.values(), key=lambda each: (each.state != "diverged", each.is_catching_up))
+    label = worst.label
     names = [name for name, each in outdated.items() if each.label == label]
-    mark: ClaimMark = "open" if label == "catching up" else "no"
+    mark: ClaimMark = "open" if worst.state != "diverged" and worst.is_catching_up else "no"
     brief = f"{counted(len(names), 'replica')} {label}"
     return GuaranteeResult(mark, "Replicas are current", f"{join_spaced(names, 2)} {label}", brief)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Literal, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from cluster.values.members import NOBODY, NodeId
 
@@ -74,6 +74,8 @@ MarkKind = Literal[
     # The picture itself.
     "no report",  # No node has reported work of the kind `code`, which is another of these kinds.
 ]
+ALL_COPIED: Final = "complete"
+"""The code of the total of "replicas copied" when its stage is complete."""
 
 
 class Meaning(NamedTuple):

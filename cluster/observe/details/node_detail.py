@@ -154,7 +154,7 @@ def summarize_node(view: ClusterView, name: NodeId, now: int) -> StatusLine:
     node = view.nodes[name]
     membership = member_agreement(view, now)
     state = node_state(view, node.name, now)
-    tone: Tone = "good" if state.healthy else "bad" if state.theme_role == "dead" else "warn"
+    tone: Tone = "good" if state.healthy else "bad" if state.has_failed else "warn"
     if state.word == "refusing":
         cause = node.disk_cause or node.refusal
         tone, parts = (

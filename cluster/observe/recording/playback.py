@@ -351,6 +351,7 @@ class PlaybackController:
             following=position is None,
             playing=player.playing,
             pace=player.speed_label,
+            is_slow=player.speed_index < NORMAL_SPEED_INDEX,
             marks=tuple(timeline.marks),
             fact=timeline.fact_and_time_us(position.seq)[0]
             if position is not None and stepped

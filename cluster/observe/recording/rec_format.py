@@ -306,6 +306,8 @@ class TimelineStatus(Struct, frozen=True):
     """The fact that the user just stepped to, if any."""
     label: str = ""
     """Label of the mark that the user just jumped to, if any."""
+    is_slow: bool = False
+    """Whether `pace` is slower than real time."""
 
 
 MAGIC: Final = b"\x89TREC1\r\n"

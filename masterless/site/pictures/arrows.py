@@ -60,7 +60,9 @@ def with_story_arrows(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
         for source, target, ending in step.links:
             # The wall already says that no message crosses it.
             if CLIENT not in (source, target) and sides.get(source) == sides.get(target):
-                arrow = Arrow(source, target, label, step.role, lost=ending == "lost")
+                arrow = Arrow(
+                    source, target, label, step.role, lost=ending == "lost", is_hint=_is_hint(step)
+                )
                 course = (source, target) if is_read else tuple(sorted((source, target)))
                 arrows.setdefault(course, arrow)
     return diagram._replace(arrows=tuple(arrows.values()))
@@ -79,6 +81,16 @@ def _story_steps(scene: Scene) -> Sequence[Step]:
     key = highlighted_key(scene)
     pictures = (stage_picture(scene.view, incident, incident.stage(name), key) for name in stages)
     return [_with_noted_pings(step) for picture in pictures for step in picture.steps]
+
+
+def _is_hint(step: Step) -> bool:
+    """Return whether an arrow writes to a fallback node, or delivers such a write."""
+    meaning = step.meaning
+    if meaning is None:
+        return False
+    return meaning.kind == "followed hint" or (
+        meaning.code == "replicawrite" and bool(meaning.about)
+    )
 
 
 def _with_noted_pings(step: Step) -> Step:

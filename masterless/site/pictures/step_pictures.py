@@ -51,7 +51,7 @@ def _arrows_of_step(diagram: ClusterDiagram, scene: Scene) -> Iterator[Arrow]:
     sides = [{node.name for node in side} for side in diagram.sides]
     has_siblings = Situation(scene.view, scene.now).has_siblings()
     for arrow in diagram.arrows:
-        if has_siblings and arrow.role == "warn":
+        if has_siblings and arrow.is_hint:
             yield arrow._replace(label="hint")
         elif len(sides) < 2 or any({client, arrow.sender} <= side for side in sides):
             yield arrow

@@ -33,12 +33,13 @@ def paint_links(scene: Scene, broken: frozenset[NodeId], width: int, height: int
     connected: set[NodeId] = set()
     for one, other in combinations(names, 2):
         label, role = "dropped by Erlang", "warn"
-        if _is_connected(scene.view, one, other):
+        is_up = _is_connected(scene.view, one, other)
+        if is_up:
             label, role = "connected", "good"
             connected |= {one, other}
         elif {one, other} == broken:
             label, role = f"{SETS[scene.glyphs].no} the broken link", "bad"
-        _paint_link(frame, scene, centres[one], centres[other], label, role)
+        _paint_link(frame, scene, centres[one], centres[other], label, role, is_up=is_up)
     for name, (x, y) in centres.items():
         tile = Box(x - NODE_WIDTH // 2, y - NODE_ROWS // 2, NODE_WIDTH, NODE_ROWS)
         paint_tile(frame, tile, [name], "node.bg", half_blocks=supports_half_blocks(scene))
@@ -53,11 +54,17 @@ def _is_connected(view: ClusterView, one: NodeId, other: NodeId) -> bool:
 
 
 def _paint_link(
-    frame: Frame, scene: Scene, start: tuple[int, int], end: tuple[int, int], label: str, role: str
+    frame: Frame,
+    scene: Scene,
+    start: tuple[int, int],
+    end: tuple[int, int],
+    label: str,
+    role: str,
+    *,
+    is_up: bool,
 ) -> None:
     """Draw a link that goes down and then sideways. A link that is down has gaps."""
     block = "#" if scene.glyphs == "ascii" else "█"
-    is_up = role == "good"
     (x, top), (end_x, y) = start, end
     pitch, direction = 1 if is_up else 2, 1 if end_x > x else -1
     for row in range(y, top, -pitch):

@@ -6,7 +6,7 @@ from cluster.observe.view.episodes.model import END, START, EpisodeId, Report
 from cluster.observe.view.format import counted
 from cluster.observe.view.model import ClusterView
 from tui.explain.caption.moment import Caption, caption
-from tui.explain.meaning import Meaning
+from tui.explain.meaning import ALL_COPIED, Meaning
 from tui.explain.pictures.detection import alive_rows
 from tui.explain.pictures.key_repairs import example_rows, key_repairs, repair_rows
 from tui.explain.pictures.masters import master_copy_rows
@@ -131,7 +131,7 @@ def transfer_total(stage: Stage) -> list[Step]:
         # The stage counts only the lost replicas, but a ring change moves others too.
         copied = copied._replace(about=stage.subject, part=stage.record.count)
         variants.insert(0, f"✓ {text}, including the {copied.part:,} that {stage.subject} had")
-    return [note(copied, *variants, role="good", at=at)]
+    return [note(copied._replace(code=ALL_COPIED), *variants, role="good", at=at)]
 
 
 def _transfers_and_total(stage: Stage) -> tuple[list[Step], list[Step]]:

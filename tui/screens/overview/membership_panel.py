@@ -93,15 +93,15 @@ def membership_status(scene: Scene) -> StyledVariants:
     accused = {name for name, state in members.items() if state.is_wrongly_accused}
     others = members.keys() - alive - accused
     count, word = len(members) - len(others), "running" if accused else "alive"
-    roles = {state.theme_role for state in states if not state.healthy}
-    if not states or (roles and roles <= {"joining"}):
+    conditions = {state.condition for state in states if not state.healthy}
+    if not states or conditions == {"joining"}:
         mark, role = glyphs.joining, "muted"
-    elif not roles and any(membership.subjects[name].accusers for name in membership.isolated):
+    elif not conditions and any(membership.subjects[name].accusers for name in membership.isolated):
         return (f"{glyphs.suspect} views differ",), "warn"
-    elif not roles:
+    elif not conditions:
         mark, role = glyphs.yes, "good"
     else:
-        mark, role = (glyphs.no, "bad") if "dead" in roles else (glyphs.suspect, "warn")
+        mark, role = (glyphs.no, "bad") if "down" in conditions else (glyphs.suspect, "warn")
     if accused and others and down_or_unreachable(scene.view, scene.now, others) != "down":
         return (f"{mark} at least {count:,} running", f"{count:,}+ running"), role
     return (

@@ -159,6 +159,11 @@ class NodeState(Struct, frozen=True):
         return _STYLES[self._drawn_as].theme_role
 
     @property
+    def has_failed(self) -> bool:
+        """Whether the node is drawn as down, and didn't leave on purpose."""
+        return self._drawn_as in ("gone", "dead", "removed")
+
+    @property
     def healthy(self) -> bool:
         """Whether the node is alive, can reach its peers, and isn't known to lack data."""
         return self._drawn_as == "alive"

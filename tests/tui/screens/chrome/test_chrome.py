@@ -139,12 +139,12 @@ def test_marks_are_labelled_and_a_notice_leaves_the_timeline_alone() -> None:
 
 @pytest.mark.parametrize("size", SIZES)
 def test_slow_replay_is_labelled(size: tuple[int, int]) -> None:
-    def text(pace: str) -> str:
-        line = timeline(following=False, playing=True, pace=pace)
+    def text(pace: str, *, is_slow: bool) -> str:
+        line = timeline(following=False, playing=True, pace=pace, is_slow=is_slow)
         return "\n".join(chrome(size, line=line, frozen=True).lines())
 
-    assert "SLOW REPLAY ¼×" in text("¼×")
-    assert "SLOW" not in text("2×")
+    assert "SLOW REPLAY ¼×" in text("¼×", is_slow=True)
+    assert "SLOW" not in text("2×", is_slow=False)
 
 
 @pytest.mark.slow
