@@ -54,6 +54,7 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     values.hint,
     values.missing_copy,
     faults.suspected_node,
+    faults.host_fault,
     faults.failing_disk,
     faults.draining_node,
     faults.moving_partitions,

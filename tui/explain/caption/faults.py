@@ -7,11 +7,14 @@ from typing import Final
 
 from cluster.observe.health.findings import cluster_state
 from cluster.observe.health.problems.clients import client_effect
+from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.nodes.liveness import are_running
 from cluster.observe.state.sides import blocked_links
 from cluster.observe.view.format import counted, singular_or_plural
 from cluster.observe.view.model import ClusterView
+from cluster.values.fault_amounts import describe_amount
+from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
 from tui.explain.caption.moment import (
     Caption,
@@ -89,6 +92,25 @@ def suspected_node(moment: Moment) -> Caption | None:
     first = f"{subject(stopped, 'has', 'have')} stopped, but the peers don't know it yet."
     second = "They find out when a probe gets no reply."
     return caption("probe", "warn", (first, second)).about("stopped", stopped)
+
+
+def host_fault(moment: Moment) -> Caption | None:
+    """Explain the latest injected fault of a running node's disk or clock, in the words of its row."""
+    faults = [
+        fault
+        for fault in moment.view.casebook.lives.host_faults
+        if fault.subject in moment.states and moment.liveness_of(fault.subject) == "running"
+    ]
+    if not faults:
+        return None
+    kind, amount = faults[-1].kind, faults[-1].amount
+    nodes = sorted_nodes(f.subject for f in faults if (f.kind, f.amount) == (kind, amount))
+    row, actor = FAULTS[kind], nodes[0] if len(nodes) == 1 else f"Each of {names(nodes)}"
+    first, second = (
+        template.format(node=actor, amount=describe_amount(row, amount)) for template in row.caption
+    )
+    meaning = Meaning("fault", tuple(nodes), count=amount, code=kind)
+    return caption(row.term, "warn", (first, second)).stating(meaning)
 
 
 def failing_disk(moment: Moment) -> Caption | None:
@@ -177,9 +199,9 @@ def cut_caption(sender: NodeId, receiver: NodeId, *, is_one_way: bool) -> Captio
 
 
 def slow_node(moment: Moment) -> Caption | None:
-    if not moment.subjects_of("delay", "slow disk"):
+    if not moment.subjects_of("delay"):
         return None
-    slow = [name for name in moment.subjects_of("delay", "slow disk") if name in moment.states]
+    slow = [name for name in moment.subjects_of("delay") if name in moment.states]
     return slow_caption(moment.view, moment.assessment.now, slow)
 
 

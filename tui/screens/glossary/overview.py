@@ -38,6 +38,7 @@ ENTRIES: Final = (
       "The master decides every request. A follower copies it, a proxy only forwards, and a worker stores keys.",
       screens=_COLUMNS),
     E(("failed/10s",), "The valid reads and writes through this node that failed in the last ten seconds.", screens=_OVERVIEW),
+    E(("injected",), "The faults that were injected into this node's disk or clock.", screens=_OVERVIEW),
     E(("cut to",), "The peers that an injected fault keeps this node's packets from reaching.", screens=_OVERVIEW),
     E(("latest write", "latest read", "nothing traced yet"),
       "The lifelines show every message of one traced operation. Time runs down.", screens=_OVERVIEW),

@@ -8,6 +8,7 @@ from cluster.observe.state.masters import master_role
 from cluster.observe.state.nodes.node_states import Cause, NodeState, StateName
 from cluster.observe.view.episodes.model import ClusterSnapshot, MasterRole
 from cluster.values.members import NodeId
+from tui.explain.fault_labels import Labels, combine_labels, host_fault_labels
 from tui.explain.ring_state import ring_state
 from tui.scene import Scene
 
@@ -20,6 +21,11 @@ class PicturedNodes(NamedTuple):
     """None for the present, whose roles are looked up only for the nodes that have a column."""
     is_known: bool = True
     """False if the states at the pictured time weren't observed, so that only the names are shown."""
+    names_faults: bool = False
+    """Whether the cards name the active faults of disks and clocks. A snapshot doesn't have them."""
+
+    def fault_label(self, scene: Scene, name: NodeId) -> Labels:
+        return combine_labels(host_fault_labels(scene.view, name)) if self.names_faults else ()
 
     def role_of(self, scene: Scene, name: NodeId) -> MasterRole:
         if self.roles is not None:
@@ -30,7 +36,7 @@ class PicturedNodes(NamedTuple):
 
 def present_nodes(scene: Scene) -> PicturedNodes:
     state = ring_state(scene)
-    return PicturedNodes(state.states, state.sides)
+    return PicturedNodes(state.states, state.sides, names_faults=True)
 
 
 def unobserved_nodes(scene: Scene) -> PicturedNodes:
