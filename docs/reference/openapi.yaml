@@ -1418,8 +1418,10 @@ paths:
   /fault:
     post:
       operationId: injectFault
-      summary: Inject or heal a network fault on this node.
-      description: The node must have been started with `--allow-faults`.
+      summary: Inject or end a fault on this node.
+      description: The node must have been started with `--allow-faults`, which permits faults of its links. Only
+        a temporary node of the demo, a lesson or the talk also accepts faults of its disk and clock. A `heal` doesn't
+        end those faults.
       security:
       - token:
         - admin
@@ -1447,6 +1449,12 @@ paths:
                 $ref: '#/components/schemas/Error'
         '403':
           description: 'The request failed. Error codes: `faults not allowed`.'
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Error'
+        '404':
+          description: 'The request failed. Error codes: `no record`.'
           content:
             application/json:
               schema:
@@ -2159,7 +2167,8 @@ components:
       properties:
         kind:
           type: string
-          description: 'The action: `cut`, `loss`, `delay` or `heal`.'
+          description: 'The action: `cut`, `loss`, `delay` or `heal`. A temporary node also accepts `full disk`,
+            `slow disk`, `clock` and `corrupt`.'
         peers:
           type: array
           items:
@@ -2175,6 +2184,15 @@ components:
         delay_ms:
           type: integer
           description: For `delay`, the delay in milliseconds, up to 60,000.
+        amount_ms:
+          type: integer
+          description: For `slow disk` and `clock`, the delay of a commit or the offset, in milliseconds.
+        ends:
+          type: boolean
+          description: 'For `full disk`, `slow disk` and `clock`, whether to end the fault (default: false).'
+        key:
+          type: string
+          description: For `corrupt`, the key whose record to damage.
       required:
       - kind
     ActiveFaults:
@@ -2311,6 +2329,7 @@ x-error-codes:
   no such room: The room has not been opened, or has been closed. If `out_of_reach` lists nodes, the room might
     be open on them.
   no such topic: The topic name is invalid.
+  no record: The node has no intact record of the key that a `corrupt` fault names.
   no such transfer: The node has no transfer of this partition to cancel or resume.
   no token: The access token is missing or invalid.
   no worker: The worker process for user-defined rooms is not running.

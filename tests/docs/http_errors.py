@@ -60,6 +60,7 @@ ERRORS: dict[str, tuple[int, str]] = {
     "no such path": (404, "The API has no route with this path."),
     "no such room": (404, "The room has not been opened, or has been closed. If `out_of_reach` lists nodes, the room might be open on them."),
     "no such topic": (400, "The topic name is invalid."),
+    "no record": (404, "The node has no intact record of the key that a `corrupt` fault names."),
     "no such transfer": (409, "The node has no transfer of this partition to cancel or resume."),
     "no token": (401, "The access token is missing or invalid."),
     "no worker": (503, "The worker process for user-defined rooms is not running."),

@@ -230,14 +230,16 @@ operations:
     errors: [bad order, bad address, faults not allowed, not forgotten, nothing to drain, too few members, undone, no such transfer, not stored, wrong options]
   POST /fault:
     id: injectFault
-    summary: Inject or heal a network fault on this node.
-    text: The node must have been started with `--allow-faults`.
+    summary: Inject or end a fault on this node.
+    text: >-
+      The node must have been started with `--allow-faults`, which permits faults of its links. Only a temporary node of the demo, a lesson or
+      the talk also accepts faults of its disk and clock. A `heal` doesn't end those faults.
     body:
       text: 'The request body is a JSON object that describes the fault, such as `{"kind": "cut", "peers": ["n2"]}`.'
       schema: Fault
     responses:
       200: {text: The node has applied the change., schema: ActiveFaults}
-    errors: [bad order, bad peer, bad fault, faults not allowed]
+    errors: [bad order, bad peer, bad fault, faults not allowed, no record]
   GET /metrics:
     id: getMetrics
     summary: Get the node's Prometheus metrics.
@@ -402,11 +404,14 @@ schemas:
     do: ["string?", "For `transfer`, either `cancel` or `resume`."]
     timers: ["[string]?", "For `hold`, the timers to suspend: `removal`, `hint-expiry` or `anti-entropy`. An empty list ends the hold. If a hold continues without `removal`, the removal of each dead member becomes due at once."]
   Fault:
-    kind: [string, "The action: `cut`, `loss`, `delay` or `heal`."]
+    kind: [string, "The action: `cut`, `loss`, `delay` or `heal`. A temporary node also accepts `full disk`, `slow disk`, `clock` and `corrupt`."]
     peers: ["[string]?", "Up to 256 peers whose links are affected (default: all peers)."]
     direction: ["string?", "For `cut` and `loss`, the direction of the affected traffic: `both`, `in` or `out` (default: `both`). A `delay` affects only outgoing packets, and so does a `loss` on TCP connections."]
     fraction: ["number?", "For `loss`, the fraction of packets to drop, from 0 to 1."]
     delay_ms: ["integer?", "For `delay`, the delay in milliseconds, up to 60,000."]
+    amount_ms: ["integer?", "For `slow disk` and `clock`, the delay of a commit or the offset, in milliseconds."]
+    ends: ["boolean?", "For `full disk`, `slow disk` and `clock`, whether to end the fault (default: false)."]
+    key: ["string?", "For `corrupt`, the key whose record to damage."]
   ActiveFaults:
     in_force: ["[string]", Descriptions of the faults that are now active on the node.]
     for_all_peers: ["[string]", "The kinds of the active faults that apply to all peers. A `heal` with `peers` doesn't end them."]

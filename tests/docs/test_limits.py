@@ -193,6 +193,7 @@ UNLISTED = {
     "SPREAD.censuses_max",
     "SPREAD.early_max",
     "SPREAD.streams_max",
+    "fault_state.CUTS_MAX",
     "faults.DELAY_MS_MAX",
     "faults.LOST_PERCENT_MAX",
     "losses.LOSSES_MAX",

@@ -19,7 +19,7 @@ from cluster.observe.recording.reader import NotARecordingError, Recording
 from cluster.observe.recording.rec_format import MAGIC
 from tui import app
 from tui.dashboard import actions, compare_player, pointer, saving
-from tui.dashboard.link_faults import NOTHING_TO_UNDO, PROCESS_NOT_CONTROLLED
+from tui.dashboard.link_faults import NOTHING_TO_UNDO
 from tui.dashboard.shortcuts import NOTHING_TO_COPY
 from tui.web import options
 
@@ -28,7 +28,6 @@ NOTICES = [
     (actions.CANCELLED, "Cancelled."),
     (actions.READ_ONLY_VIEW, "This view is read-only."),
     (NOTHING_TO_UNDO, "This dashboard has cut no links."),
-    (PROCESS_NOT_CONTROLLED, "The dashboard can't control the process of {}."),
     (actions.ONLY_CUTS, "Only links can be cut here."),
     (actions.SHOWING_PAST, "Nothing was done, because the display shows the past."),
     (actions.STOPPING, "Stopping the nodes"),

@@ -93,7 +93,7 @@ async def test_temporary_demo_keeps_every_write_if_all_nodes_are_killed() -> Non
         async with client() as writer:
             for key in keys:
                 await writer.put(key, key)
-            await asyncio.gather(*map(lab.kill, lab.nodes.names()))
+            await asyncio.gather(*(lab.apply("kill", name) for name in lab.nodes.names()))
         for name in lab.nodes.names():
             await lab.apply("start", name)
         assert await lab.wait_until_serving()

@@ -102,19 +102,21 @@ def test_node_can_be_given_by_number_by_name_or_in_full() -> None:
     assert [step.settles for step in steps] == [False] * 4 + [True]
 
 
-@pytest.mark.parametrize("fault", [f for f in supported_faults("deck") if f.takes == "node"])
+@pytest.mark.parametrize(
+    "fault", [f for f in supported_faults("deck").values() if f.takes == "node"]
+)
 def test_every_fault_of_a_node_is_accepted_or_explained(fault: Fault) -> None:
-    arguments = [["1", fault.kind, "n2"]]
+    arguments = [["1", fault.order, "n2"]]
     assert parse_planned_fault(parse_fault_plan(arguments, 10**9)[0], ["n2"]) == FaultAction(
-        fault.kind,
+        fault.order,
         ("n2",),
     )
-    if fault.kind in ("wipe", "drain", "stop"):
-        with pytest.raises(CommandError, match=f"`{fault.kind}` is not supported: .* Use "):
+    if fault.order in ("wipe", "drain", "stop", "fill-disk", "free-disk"):
+        with pytest.raises(CommandError, match=f"`{fault.order}` is not supported: .* Use "):
             parse_fault_steps(arguments, BeamOptions(Path()))
     else:
         assert parse_fault_steps(arguments, BeamOptions(Path()))[0].fault == FaultAction(
-            fault.kind,
+            fault.order,
             ("n2@127.0.0.1",),
         )
 

@@ -117,7 +117,7 @@ async def one_node(project: Path, file: WorkloadFile | None = None) -> AsyncGene
 def _no_writes_during_leave(monkeypatch: pytest.MonkeyPatch) -> None:
     """Finish all writes before a node leaves, because one in flight can leave a file but no reply."""
     workloads = []
-    start, leave = Workload.start, BeamLab.leave
+    start, leave = Workload.start, BeamLab._leave
 
     async def start_and_remember(workload):
         workloads.append(workload)
@@ -130,7 +130,7 @@ def _no_writes_during_leave(monkeypatch: pytest.MonkeyPatch) -> None:
         return result
 
     monkeypatch.setattr(Workload, "start", start_and_remember)
-    monkeypatch.setattr(BeamLab, "leave", leave_without_writes)
+    monkeypatch.setattr(BeamLab, "_leave", leave_without_writes)
 
 
 @pytest.mark.usefixtures("_no_writes_during_leave")

@@ -160,6 +160,7 @@ def test_every_verb_is_parsed(name: str) -> None:
         "PAIR": ("two-masters",),
         "SHARE": ("20%",),
         "TIME": ("2s",),
+        "OFFSET": ("+1h",),
         "FROM": ("n1",),
         "TO": ("client",),
         "KIND": ("reply",),
@@ -172,7 +173,8 @@ def test_every_verb_is_parsed(name: str) -> None:
     text = " ".join((name, *args))
     (cue,) = read(fenced("cue", f"start rooms=12\non key\n{text}")).slides[0].cues
     assert cue.steps == (Act(name, tuple(args), 4),)
-    if verb.synopsis != "NODE,NODE":  # A side of a split can have any number of nodes.
+    # A side of a split can have any number of nodes, and the key of `corrupt` any number of words.
+    if verb.synopsis not in ("NODE,NODE", "NODE KEY"):
         assert f"`{name}" in mistake(fenced("cue", f"{text} n3 n4 n5")).sentence
 
 
