@@ -39,6 +39,7 @@ CONTROL_GROUPS: Final = (
             "menu cut": "Cut a link…",
             "pause": "Pause",
             "slow": "Slow down",
+            "menu host": "Disk and clock…",
             "wipe": "Wipe the disk",
             "stop": "Stop gracefully",
             "drain": "Drain",

@@ -155,6 +155,16 @@ async def test_data_is_reported_as_lost_only_when_its_last_copy_is_wiped(
         assert re.findall(r"n\d", reason) == sorted([*wiped.split(), last_copy])
 
 
+async def test_a_disk_can_be_filled_and_freed_with_buttons() -> None:
+    async with visiting("#seed=2") as visit:
+        for name in ("select n2", "menu host", "fill-disk n2"):
+            await visit.press(name)
+        await visit.until(lambda: visit.cluster.feed.view.casebook.lives.host_faults)
+        for name in ("menu host", "fill-disk n2"):
+            await visit.press(name)
+        await visit.until(lambda: not visit.cluster.feed.view.casebook.lives.host_faults)
+
+
 async def test_killed_replicas_can_be_wiped_and_a_disabled_button_says_why() -> None:
     kills = "&".join(f"do=4.5+kill+{node}" for node in REPLICAS)
     async with visiting(f"{MILK}&{kills}&at=7") as visit:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.observe.health.formation import is_forming
 from cluster.values.fault_actions import FaultAction
 from cluster.values.fault_amounts import describe_amount
 from cluster.values.faults import FAULTS, Fault
@@ -36,6 +37,13 @@ def test_row_gives_a_fault_its_label_and_its_caption(row: Fault) -> None:
         assert any(label in line for line in enlarged.lines()[2:-4] for label in labels)
         for frame in (overview, enlarged):
             assert all(sentence in "\n".join(frame.lines()) for sentence in sentences)
+
+
+def test_young_cluster_with_a_faulty_disk_does_not_delay_the_repair_to_form() -> None:
+    cluster = SimulatedCluster().run("fill-disk n2", 2)
+    assert not is_forming(cluster.view, cluster.now)
+    cluster.run("free-disk n2")
+    assert not is_forming(cluster.view, cluster.now)
 
 
 def test_card_names_all_faults_of_its_node() -> None:
