@@ -211,7 +211,9 @@ class SimSource:
                 self.stepping, self._target = response.stepping, response.now
                 self.on_step()
             if response.refused and isinstance(request, AdvanceTime):
-                self.on_skipped(f"Skipped an action of the link: {response.refused}.")
+                self.on_skipped(
+                    f"Skipped an action of the link: {response.refused.removesuffix('.')}."
+                )
             return response
 
     # --- the clock -------------------------------------------------------------------------------
