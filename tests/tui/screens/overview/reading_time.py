@@ -19,7 +19,8 @@ _WORDS_MIN: Final = 3
 _WORD: Final = r"[^\s\u2500-\u28ff]+"
 _FRAGMENT: Final = re.compile(rf"{_WORD}(?: {{1,2}}{_WORD})*")
 _SENTENCE: Final = re.compile(r"\S.*?[.!?](?<!\s.)[”)]?(?=\s|$)")
-_NUMBER: Final = re.compile(r"\d+(?:[.,]\d+)*")
+_NUMBER: Final = re.compile(r"\d+(?:[.,]\d+)*(?: hints?\b)?")
+"""A number that changes makes no new sentence, even if "1 hint" becomes "2 hints"."""
 
 
 class Showing(NamedTuple):
