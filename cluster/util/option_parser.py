@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 from typing import Any
 
 
@@ -11,6 +12,8 @@ class OptionParser(argparse.ArgumentParser):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
+        # As in Python 3.14, a negative amount such as `-1h` is an argument, and not an option.
+        self._negative_number_matcher = re.compile(r"-\.?[0-9]")
         if self.add_help:
             self._option_string_actions["--help"].help = "Show this help message and exit"
 

@@ -8,9 +8,12 @@ from pathlib import Path
 import pytest
 
 from cluster.config import SECOND
+from cluster.facts.node import FaultInjected
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import FaultAction, FaultRequest, requested_fault
+from masterless import main
+from masterless.api.recording import Recording
 from masterless.cli.commands.sim_recording import (
     PlannedFault,
     parse_fault_plan,
@@ -100,3 +103,13 @@ def test_master_is_the_node_that_leads_when_it_is_first_named(tmp_path: Path, mo
     planned = parse_fault_plan(options, 13 * SECOND)
     record_simulation(setup, tmp_path / "a.rec", 13 * SECOND, planned, "masterless")
     assert applied == [("n1", True), ("n2", True), ("n2", False)], "no node leads at 2.1 s"
+
+
+@pytest.mark.slow
+def test_negative_offset_is_no_option(tmp_path: Path) -> None:
+    path = tmp_path / "clock.rec"
+    options = ["--nodes", "3", "--record", str(path), "--for", "1s"]
+    assert main(["sim", *options, "--inject", "0.5", "clock", "n2", "-1h"]) == 0
+    with Recording(path) as recording:
+        payloads = [fact.payload for fact in recording.facts()]
+    assert FaultInjected("clock", "n2", amounts=(("", -3_600_000),)) in payloads
