@@ -115,7 +115,7 @@ def _inspect_via_seed_node(seed: str, token: str, tls: bool | SSLContext) -> Sta
             with Client(address, token=token, tls=tls, timeout=timeout_s, retry_for=0) as client:
                 return client.request(method, path, body, headers)
         except RequestError as error:
-            raise to_command_error(address, error) from error
+            raise to_command_error(address, error, has_token=bool(token)) from error
 
     try:
         view, at = fetch_cluster_view(

@@ -80,16 +80,15 @@ def connect(
     from cluster.util.text_files import SecretError
 
     with exit_on_error(EXIT_USAGE, SecretError, ValueError):
-        client = Client(
-            address, token=read_env_token(), tls=is_tls_enabled(), timeout=timeout_s, retry_for=0
-        )
+        token = read_env_token()
+        client = Client(address, token=token, tls=is_tls_enabled(), timeout=timeout_s, retry_for=0)
     needs_notice = timeout_s > SHORT_TIMEOUT_S and not reports_progress
     interactive = needs_notice and is_ansi_terminal(sys.stderr)
     try:
         with client, print_notice_if_slow(address) if interactive else nullcontext():
             yield client
     except ClientError as error:
-        failure = to_command_error(address, error)
+        failure = to_command_error(address, error, has_token=bool(token))
         is_unknown = failure.kind == "outcome-unknown"  # That matters more than the reason.
         raise (failure if is_unknown else add_route_diagnosis(failure)) from None
 
@@ -111,13 +110,13 @@ def send_request(
         return client.request(method, path, body, headers, accept=ok_statuses)
 
 
-def to_command_error(address: str, error: ClientError) -> CommandError:
+def to_command_error(address: str, error: ClientError, *, has_token: bool) -> CommandError:
     """Convert a client error into a `CommandError` with a message, an exit status and the cause."""
     from cluster.client.errors import OutcomeUnknownError
     from cluster.client.network.failure_causes import failure_of_client_error
 
     failure = failure_of_client_error(address, error)
-    result = _describe_client_error(address, error, failure)
+    result = _describe_client_error(address, error, failure, has_token=has_token)
     result.failure = failure
     if isinstance(error, OutcomeUnknownError) and not isinstance(result, NotANodeError):
         result.code, result.kind = EXIT_UNVERIFIED, "outcome-unknown"
@@ -125,7 +124,7 @@ def to_command_error(address: str, error: ClientError) -> CommandError:
 
 
 def _describe_client_error(
-    address: str, error: ClientError, failure: RequestFailure
+    address: str, error: ClientError, failure: RequestFailure, *, has_token: bool
 ) -> CommandError:
     from cluster.client.errors import OutcomeUnknownError
     from cluster.client.failure_table import direct_step
@@ -147,7 +146,7 @@ def _describe_client_error(
     if failure.kind == "overloaded":
         return OverloadError(f"{message.rstrip('.')}. {direct_step(failure)}")
     # If the request had no token, the node's own message already says how to set one.
-    if failure.kind in ("token-rejected", "token-scope") and "MASTERLESS_TOKEN_FILE" not in message:
+    if failure.kind in ("token-rejected", "token-scope") and has_token:
         message = f"{message.rstrip('.')}. {direct_step(failure)}"
     if error.code in _QUORUM_ERRORS:
         from tui.keymap import PROGRAM

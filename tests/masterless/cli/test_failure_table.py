@@ -249,5 +249,13 @@ def test_event_log_names_the_failure_of_each_node() -> None:
 
 def test_wrong_token_is_not_called_missing() -> None:
     error = RequestError("-", "auth", "no token", "the token is unknown", HttpReply(401, {}, b""))
-    message = str(http_requests.to_command_error("h:1", error))
+    message = str(http_requests.to_command_error("h:1", error, has_token=True))
     assert message.startswith("request to h:1 failed: the token is unknown. ")
+
+
+@pytest.mark.parametrize("has_token", [True, False])
+@pytest.mark.parametrize("detail", ["send a token", "check MASTERLESS_TOKEN_FILE"])
+def test_only_a_sent_token_gets_advice_whatever_the_node_says(detail, has_token) -> None:
+    error = RequestError("-", "auth", "no token", detail, HttpReply(401, {}, b""))
+    message = str(http_requests.to_command_error("h:1", error, has_token=has_token))
+    assert message.endswith(direct_step(RequestFailure("token-rejected", "h:1"))) == has_token

@@ -59,7 +59,7 @@ def test_forget_without_a_terminal(address, view_and_time, monkeypatch) -> None:
 def test_request_without_a_quorum(address) -> None:
     args = parse("kv", "get", "k", "--at", address)
     error = RequestError("", "unavailable", "no quorum", "1 of 2 replicas responded")
-    assert_commands_use(address, str(to_command_error(args.at, error)))
+    assert_commands_use(address, str(to_command_error(args.at, error, has_token=False)))
 
 
 def test_siblings_in_redirected_output(address, monkeypatch, capsys) -> None:
