@@ -164,9 +164,9 @@ def summarize_node(view: ClusterView, name: NodeId, now: int) -> StatusLine:
                 *_node_activity_phrases(node, now),
             ],
         )
-    elif state.label == "refusing":
+    elif state.headline == "refusal":
         parts = [f"is {state.label} requests: {state.refusal}"]
-    elif state.replica and state.label == state.replica.label:
+    elif state.replica and state.headline == "replica":
         parts = [f"is {state.label}: {state.replica.reason}"]
     elif not is_live(node, now) or not state.healthy:
         parts = _down_node_phrases(view, node, membership, now)
@@ -189,11 +189,11 @@ def _down_node_phrases(
     state = node_state(view, node.name, now)
     peers = f"{state.agreeing} of {membership.subjects[node.name].observers} peers"
     parts = [state_predicate(state.label)]
-    if state.agreeing and state.label == state.word and state.word in _PEER_OPINIONS:
+    if state.agreeing and state.headline in _PEER_OPINIONS:
         parts = [f"{state_predicate(state.label)} according to {peers}"]
-    elif state.agreeing and state.word in ("suspect", "dead", "removed") and state.label != STOPPED:
+    elif state.agreeing and state.word in ("suspect", "dead", "removed") and state.cause != STOPPED:
         parts.append(f"is marked as {state.word} by {peers}")
-    if state.cause and state.cause != state.label:
+    if state.cause and state.cause != state.headline:
         parts.insert(0, state_predicate(state.cause))
     if node.reported_at and not is_live(node, now):
         parts.append(f"has not reported for {duration(now - node.reported_at)}")

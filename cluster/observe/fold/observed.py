@@ -27,7 +27,7 @@ from cluster.observe.view.request_failures import nodes_by_cause, observed_failu
 from cluster.observe.view.rooms import RECOVERIES_MAX
 from cluster.runtime.http_api.http_client import api_failure
 from cluster.values.members import NodeId
-from cluster.values.observer.evidence import Evidence
+from cluster.values.observer.evidence import Evidence, Replica
 from cluster.values.observer.observed import NodeRecovery, ObservedGroup, ObservedRing
 
 Observation = (
@@ -136,9 +136,14 @@ def _describe_replica_change(old: Evidence | None, new: Evidence | None) -> Phra
     if new is None:
         return None
     before, after = _stalled_replicas(old or Evidence(())), _stalled_replicas(new)
-    for label in ("diverged", "outdated"):
-        if names := [name for name in after if after[name] == label != before.get(name)]:
-            return Phrase(f"The data on {joined(names)} is {label}", "warn")
+    changed = [
+        each
+        for name, each in after.items()
+        if name not in before or before[name].state != each.state
+    ]
+    if worst := [each for each in changed if each.state == "diverged"] or changed:
+        names = [each.node for each in worst]
+        return Phrase(f"The data on {joined(names)} is {worst[0].label}", "warn")
     current = {each.node for each in replicas_in_state(new, "current")}
     for state in ("behind", "diverged", "unknown"):
         current.difference_update(each.node for each in replicas_in_state(new, state))
@@ -159,10 +164,10 @@ def _promoted_nodes(old: Evidence, new: Evidence) -> set[NodeId]:
     return {node for node, _ in leaders(new) - leaders(old)}
 
 
-def _stalled_replicas(evidence: Evidence) -> dict[NodeId, str]:
-    """Return the label of each node that lacks data for another reason than an ordinary catch-up."""
+def _stalled_replicas(evidence: Evidence) -> dict[NodeId, Replica]:
+    """Return a replica of each node that lacks data for another reason than an ordinary catch-up."""
     replicas = (*replicas_in_state(evidence, "behind"), *replicas_in_state(evidence, "diverged"))
-    return {each.node: each.label for each in replicas if not each.is_catching_up}
+    return {each.node: each for each in replicas if not each.is_catching_up}
 
 
 def _describe_group_change(

@@ -139,7 +139,7 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box) -> None:
     status = [member_status_text(name, reported) for name in names]
     if change.earliest_report.shows_stop_of(change.subject):
         status = [f"{name} stopped" for name in names]
-    elif node_state(scene.view, change.subject, scene.now).label != reported.label:
+    elif node_state(scene.view, change.subject, scene.now).headline != reported.label:
         status = [f"{name} marked {reported.label}" for name in names]  # This is only an opinion.
     inner = paint_panel(frame, box, title, status=status, status_role=role)
     if inner.height < 1 or inner.width < _TIME_WIDTH + 12:

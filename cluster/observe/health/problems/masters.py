@@ -235,9 +235,10 @@ def _absence_reason(assessment: Assessment, name: NodeId) -> str:
         return "is unknown"
     if is_live(node, assessment.now):
         return "stepped down"
-    label = node_state(assessment.view, name, assessment.now).label
-    state = "down" if label in ("alive", "removed") else label  # A removal is only a consequence.
-    return absence_predicate(assessment.view, assessment.now, name, state)
+    state = node_state(assessment.view, name, assessment.now)
+    # A removal is only a consequence.
+    label = "down" if state.headline in ("alive", "removed") else state.label
+    return absence_predicate(assessment.view, assessment.now, name, label)
 
 
 # --- writes --------------------------------------------------------------------------------------

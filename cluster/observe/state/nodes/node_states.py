@@ -40,6 +40,10 @@ StateName = Literal[
     "alive", "refusing", "suspect", "dead", "removed", "left", "gone", "paused", "joining",
     "starting", "silent",
 ]  # fmt: skip
+Override = Literal[
+    "stopped", "unready", "separated", "hung", "out-of-service", "disk-hung", "refusal", "replica"
+]
+"""A condition that a node's label names in place of its `StateName`."""
 
 
 class _Style(NamedTuple):
@@ -68,6 +72,16 @@ NOT_READY: Final = "not ready"
 """The label of a node that responds only with an error, for example while it loads its data."""
 NOT_SERVING: Final = "not serving"
 """The label of a member whose replicas serve no requests, as in maintenance mode."""
+_LABELS: Final[dict[StateName | Override, str]] = {
+    "unready": NOT_READY,
+    "separated": "cut off",
+    "hung": NO_REPLY,
+    "out-of-service": NOT_SERVING,
+    "disk-hung": "disk hung",
+    "refusal": "refusing",
+    "gone": "down",
+}
+"""The labels that differ from the name of their headline."""
 _NOTES: Final[dict[Diagnosis, str]] = {
     "refused": "refused",
     "silent": "silent",
@@ -128,25 +142,33 @@ class NodeState(Struct, frozen=True):
         return self.cause or _NOTES.get(self.diagnosis, "")
 
     @property
+    def headline(self) -> StateName | Override:
+        """What the label names: the most important condition, or else `word`."""
+        if self.cause == STOPPED:
+            return "stopped"
+        if self.unready:
+            return "unready"
+        if self.is_separated:
+            return "separated"
+        if self.hung:
+            return "hung"
+        if self.out_of_service:
+            return "out-of-service"
+        if self.diagnosis == "disk-hung" and self.word == "alive":
+            return "disk-hung"
+        if self.refusal:
+            return "refusal"
+        if self.replica:
+            return "replica"
+        return self.word
+
+    @property
     def label(self) -> str:
         """The label that the dashboard shows for this state."""
-        if self.cause == STOPPED:
-            return STOPPED
-        if self.unready:
-            return NOT_READY
-        if self.is_separated:
-            return "cut off"
-        if self.hung:
-            return NO_REPLY
-        if self.out_of_service:
-            return NOT_SERVING
-        if self.diagnosis == "disk-hung" and self.word == "alive":
-            return "disk hung"
-        if self.refusal:
-            return "refusing"
-        if self.replica:
+        headline = self.headline
+        if self.replica and headline == "replica":
             return self.replica.label
-        return "down" if self.word == "gone" else self.word
+        return _LABELS.get(headline, headline)
 
     @property
     def condition(self) -> Condition:
@@ -192,7 +214,7 @@ _VERBS: Final = {
     **dict.fromkeys(("killed", "wiped", "removed"), ("was", "were")),
     "left": ("has", "have"),
     NO_REPLY: ("sends", "send"),
-    "disk hung": ("has its", "have their"),
+    _LABELS["disk-hung"]: ("has its", "have their"),
 }
 
 

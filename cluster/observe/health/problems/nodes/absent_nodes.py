@@ -72,10 +72,10 @@ def check_member_states(assessment: Assessment) -> Iterator[Finding]:
         states = {name: node_state(view, name, now) for name in names}
         labels = {n: silence_causes() if s.hung else s.label for n, s in states.items()}
         might_run = any(s.diagnosis in ABSENT for s in states.values())
-        has_other_label = any(s.label != s.word and s.word != "gone" for s in states.values())
+        has_other_label = any(s.headline != s.word and s.word != "gone" for s in states.values())
         if state == "removed" and not assessment.is_external:
             # The node is still a member, whereas "is removed" would suggest `forget`.
-            labels = {name: "down" if label == state else label for name, label in labels.items()}
+            labels |= {name: "down" for name, s in states.items() if s.headline == "removed"}
             impact = absences_text(view, now, labels)
         if state == "cut-off":
             short = absences_text(view, now, labels)
