@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, Literal
 
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.assessment import Assessment, assess
@@ -14,11 +14,17 @@ from cluster.observe.view.format import format_ring_share, percent_of_ring
 from cluster.observe.view.glyphs import SETS
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from tui.draw.frame import StyledVariants
 from tui.draw.ring_band import Arc
 from tui.explain.ring_state import ring_state
 from tui.scene import Scene
 from tui.screens.panels.outdated import outdated_status
+
+StatusKind = Literal[
+    "healthy", "inconclusive", "degraded", "failing", "starting", "move", "selection"
+]
+"""What the status in the border reports. The last two describe a highlight instead of the health."""
+Status = tuple[Sequence[str], StatusKind]
+"""The wordings of a status, longest first, and its kind."""
 
 NEED_FALLBACK: Final = "need a fallback"
 REQUESTS_FAIL: Final = "requests fail"
@@ -68,8 +74,8 @@ def is_only_divided(health: RingHealth) -> bool:
     return 0 < health.divided == health.partitions.count(Health.DEGRADED)
 
 
-def ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> StyledVariants:
-    """Return the wordings of the ring's worst problem, longest first, and their colour role."""
+def ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Status:
+    """Return the wordings of the ring's worst problem."""
     glyphs = SETS[scene.glyphs]
     critical = health.partitions.count(Health.CRITICAL)
     degraded = health.partitions.count(Health.DEGRADED)
@@ -77,45 +83,50 @@ def ring_status_label(scene: Scene, ring: RingTable, health: RingHealth) -> Styl
     lagging = unready_nodes(scene.view) | assessment.missing_writes
     drawn = with_lagging_partitions(scene, health).partitions
     if is_only_divided(health):
-        count, symbol, word, role = degraded, glyphs.suspect, "divided", "warn"
+        count, symbol, word, kind = degraded, glyphs.suspect, "divided", "degraded"
     elif assessment.unreachable and not assessment.is_external:
-        count, symbol, role = len(assessment.unreachable), glyphs.dead, "bad"
+        count, symbol, kind = len(assessment.unreachable), glyphs.dead, "failing"
         word = "missing" if assessment.started_empty else "unreachable"
     elif critical and fallbacks_complete_quorums(assessment, health):
-        count, symbol, word, role = critical, glyphs.dead, NEED_FALLBACK, "bad"
+        count, symbol, word, kind = critical, glyphs.dead, NEED_FALLBACK, "failing"
     elif critical:
         # Redis can reject queries for all slots when some lack a master.
         led_word = "lack a master" if ring.slots else "unavailable"
         word = led_word if ring.led else "below quorum"
-        count, symbol, role = critical, glyphs.dead, "bad"
+        count, symbol, kind = critical, glyphs.dead, "failing"
     elif assessment.refusing and not any(side.writable for side in assessment.sides):
         if assess_health(scene.view, scene.now).effect.kind == "some-fail":
-            return [f"{glyphs.suspect} writes can fail", f"{glyphs.suspect} degraded"], "warn"
-        return [f"{glyphs.dead} writes fail"], "bad"
+            return [f"{glyphs.suspect} writes can fail", f"{glyphs.suspect} degraded"], "degraded"
+        return [f"{glyphs.dead} writes fail"], "failing"
     elif hides_failures(scene, drawn):
-        return [f"{glyphs.dead} {REQUESTS_FAIL}"], "bad"
+        return [f"{glyphs.dead} {REQUESTS_FAIL}"], "failing"
     elif degraded or lagging.intersection(ring.members):
-        count, symbol, word, role = drawn.count(Health.DEGRADED), glyphs.suspect, "degraded", "warn"
+        count, symbol, word, kind = (
+            drawn.count(Health.DEGRADED),
+            glyphs.suspect,
+            "degraded",
+            "degraded",
+        )
     else:
         return _status_without_failed_replica(scene, ring)
     if ring.slots:
         short = "all" if count == ring.partitions else f"{percent_of_ring(ring, count)}%"
         return [
             f"{symbol} {share} {word}" for share in (format_ring_share(ring, count), short)
-        ], role
-    return [f"{symbol} {count} of {ring.partitions} {word}", f"{symbol} {count} {word}"], role
+        ], kind
+    return [f"{symbol} {count} of {ring.partitions} {word}", f"{symbol} {count} {word}"], kind
 
 
-def _status_without_failed_replica(scene: Scene, ring: RingTable) -> StyledVariants:
+def _status_without_failed_replica(scene: Scene, ring: RingTable) -> Status:
     glyphs, assessment = SETS[scene.glyphs], assess(scene.view, scene.now)
     if assessment.is_split and not assessment.is_external:
-        return [f"{glyphs.suspect} split"], "warn"  # Each partition is stored on only one side.
+        return [f"{glyphs.suspect} split"], "degraded"  # Each partition is stored on only one side.
     if assessment.keepers:
-        return [f"{glyphs.suspect} degraded"], "warn"  # The owners are up, but might lack keys.
+        return [f"{glyphs.suspect} degraded"], "degraded"  # The owners are up, but might lack keys.
     if outdated := outdated_status(scene, ring.members):
-        return outdated
+        return outdated[0], "degraded"
     # A node can be down without owning a partition, for example after its removal from the ring.
     texts = ["no replica down", "complete"] if assessment.down else ["all replicas up", "all up"]
     if assessment.has_lost_data or assessment.has_faulty_links:
-        return texts, "muted"
-    return [f"{glyphs.yes} {text}" for text in texts], "good"
+        return texts, "inconclusive"
+    return [f"{glyphs.yes} {text}" for text in texts], "healthy"
