@@ -25,7 +25,12 @@ from cluster.values.members import NodeId
 from talk.deck.model import Act
 from talk.learn.backends import LessonBackend, RealTimeSimLessonBackend
 from talk.learn.card import ANSWER_TARGET
-from talk.learn.controls import KeyOrCommand, matches_step_command, user_input_for_action
+from talk.learn.controls import (
+    PRESS_ENTER,
+    KeyOrCommand,
+    matches_step_command,
+    user_input_for_action,
+)
 from talk.learn.lesson import Lesson
 from talk.learn.menu import DIGITS, LessonMenu
 from talk.learn.offers import ALL_LESSONS, BACK_TO_LESSON, RESTART, lesson_offers, relevant_offers
@@ -453,7 +458,7 @@ class TutorialApp(MasterlessApp):
             state.hint, self._page = (state.hint + 1) % (len(state.step.hints) + 1), 0
         elif state.next_action == "choose":
             self.state.show_notice(f"Not yet: {CHOOSE_FIRST}.")
-        elif state.next_action == "act" and control.key_label != "enter" and not performs_action:
+        elif state.next_action == "act" and control is not PRESS_ENTER and not performs_action:
             self._prompt_for_input(control)
         elif state.next_action == "finish":
             self.menu.highlight_next_unfinished(self.lessons.index(state.lesson) + 1)

@@ -25,6 +25,10 @@ class KeyOrCommand(NamedTuple):
     """The node to select, which is the target of a fault or the coordinator of a request."""
 
 
+PRESS_ENTER: Final = KeyOrCommand("enter")
+"""The input for an action for which the dashboard has no control."""
+
+
 def user_input_for_action(action: Act | None) -> KeyOrCommand:
     """Return the key press or command with which the user performs an action.
 
@@ -49,7 +53,7 @@ def user_input_for_action(action: Act | None) -> KeyOrCommand:
             shortcut = "x" if verb == "drop" else "h"
             return KeyOrCommand(shortcut if len(args) == 3 else f":{command}", command)
         case _:
-            return KeyOrCommand("enter")
+            return PRESS_ENTER
 
 
 def matches_fault(action: Act, fault: FaultAction, members: Collection[str]) -> bool:

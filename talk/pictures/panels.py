@@ -103,7 +103,7 @@ def paint_sequence_diagram(scene: Scene, width: int, height: int) -> Frame:
         frame, box, "Messages", subtitle=subtitle, status=[trace_title(story)], status_role="accent"
     )
     diagram = diagram_with_values(scene, story)
-    last_step = max((i for i, row in enumerate(diagram.rows) if row.role != "muted"), default=0)
+    last_step = max((i for i, row in enumerate(diagram.rows) if not row.is_dim), default=0)
     style = DiagramStyle(min(played - 1, last_step), played=played, ascii=scene.glyphs == "ascii")
     paint_diagram(frame, inner, diagram, choose_lifelines(scene, diagram, inner.width), style)
     return frame

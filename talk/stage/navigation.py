@@ -15,9 +15,9 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from talk.deck.model import Diagram, Slide, is_in_main_sequence
+from talk.deck.model import Slide, is_in_main_sequence
 from talk.deck.versions import has_same_demo, matching_slide_index
-from talk.pictures.slide import SCHEMATIC_LABEL, data_source_label
+from talk.pictures.slide import data_source_label, is_drawing
 from talk.stage.director import AT_FIRST_SLIDE, AT_LAST_SLIDE, DeckRunner
 from talk.stage.layout.scene import SlideScene
 from talk.stage.performance import ForwardMove, PastSlide, RunningTalk
@@ -243,7 +243,7 @@ class Navigator:
         """Return the text of a slide that hasn't run, and its diagram if that needs no cluster."""
         slide, live = director.slide, self._capture()
         scene = SlideScene(slide, slide.steps, live.total, live.scene, parts=live.parts)
-        if director.live is not None and _is_drawing(director.live):
+        if director.live is not None and is_drawing(director.live):
             scene = replace(scene, live=director.live, label=data_source_label(director.live, ""))
         return _Picture(scene, is_complete=not _has_demo(slide))
 
@@ -254,8 +254,4 @@ def _position(director: DeckRunner) -> tuple[object, ...]:
 
 
 def _has_demo(slide: Slide) -> bool:
-    return bool(slide.cues) or not all(map(_is_drawing, slide.diagrams))
-
-
-def _is_drawing(diagram: Diagram) -> bool:
-    return data_source_label(diagram, "") in ("", SCHEMATIC_LABEL)
+    return bool(slide.cues) or not all(map(is_drawing, slide.diagrams))

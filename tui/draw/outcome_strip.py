@@ -96,20 +96,32 @@ class OutcomeStrip:
         end = (ended - axis.began) * axis.width // axis.span_us
         return range(first, min(axis.width, max(first + 1, end)))
 
-    def bar(self, column: int, rows: int, glyphs: GlyphSet) -> StyledSpan:
-        """Return a column's characters from the bottom up. A column without requests has none."""
+    def outcome(self, column: int) -> Outcome | None:
+        """Return what happened to a column's requests, or None if it has none."""
         attempted, succeeded = self._attempted[column], self._succeeded[column]
         if column in self._states:
-            symbol, role = outcome_symbol(self._states[column], glyphs)
-            return symbol * max(1, rows - 1), role
+            return self._states[column]
         if not attempted:
-            return "", ""
+            return None
         if not succeeded:
-            return outcome_symbol("failed", glyphs)
+            return "failed"
+        return "succeeded" if succeeded == attempted else "some failed"
+
+    def bar(self, column: int, rows: int, glyphs: GlyphSet) -> StyledSpan:
+        """Return a column's characters from the bottom up. A column without requests has none."""
+        outcome = self.outcome(column)
+        if outcome is None:
+            return "", ""
+        if column in self._states:
+            symbol, role = outcome_symbol(outcome, glyphs)
+            return symbol * max(1, rows - 1), role
+        if outcome == "failed":
+            return outcome_symbol(outcome, glyphs)
         # A full strip is lower than its rows, which leaves a gap below the strip above it.
         full = 1 - min(1, rows / 4) / rows
-        if succeeded == attempted:
+        if outcome == "succeeded":
             return vertical_bar_glyphs(full, rows, glyphs), "band"
+        attempted, succeeded = self._attempted[column], self._succeeded[column]
         step = 0.125 / rows
         share = max(2 * step, min(full * succeeded / attempted, full - step))
         return vertical_bar_glyphs(share, rows, glyphs), "warn"

@@ -76,6 +76,8 @@ class Step(NamedTuple):
     last_at: int = 0
     """The time of the row's last fact, if the row combines the facts of several nodes."""
     weight: Weight = "usual"
+    is_dim: bool = False
+    """Whether the row isn't the focus, so that a large picture doesn't enlarge it."""
 
 
 def steps_of(
@@ -95,7 +97,9 @@ def steps_of(
     if is_write and has_client and operation_result(trace) is None:
         link = Link(trace.about, CLIENT, "in flight" if can_respond else "lost")
         label, role = ("waiting", "muted") if can_respond else ("unknown", "warn")
-        step = Step((link,), (label,), role, is_reply=True, meaning=Meaning("response"))
+        step = Step(
+            (link,), (label,), role, is_reply=True, meaning=Meaning("response"), is_dim=can_respond
+        )
         steps.append(step if can_respond else step._replace(weight="notable"))
     return tuple(steps)
 
@@ -118,6 +122,7 @@ def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
         is_reply=row.shape == "reply",
         meaning=_meaning_of(row, (diagram.written,) if named else ()),
         weight=_WEIGHTS.get(row.kind, "usual"),
+        is_dim=row.is_dim,
     )
     if row.kind in ("hint", "read repair"):
         # The remark names the absent replica, in place of the longest label.

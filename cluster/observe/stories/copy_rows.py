@@ -50,7 +50,13 @@ class CopyRows:
         text = f"{replica} lacks a version that another node returned, so it is outdated."
         explanation = (row.explanation[0], text)
         return replace(
-            row, labels=labels, role="bad", explanation=explanation, is_outdated=True, kind="plain"
+            row,
+            labels=labels,
+            role="bad",
+            is_dim=False,
+            explanation=explanation,
+            is_outdated=True,
+            kind="plain",
         )
 
     def _counted(self, row: SequenceRow) -> SequenceRow:
@@ -73,7 +79,12 @@ class CopyRows:
             return row
         explanation = (row.explanation[0], text)
         return replace(
-            row, labels=labels, role="muted", explanation=explanation, kind="uncounted reply"
+            row,
+            labels=labels,
+            role="muted",
+            is_dim=True,
+            explanation=explanation,
+            kind="uncounted reply",
         )
 
     def unreported_before(self, next_fact: Fact) -> Iterator[SequenceRow]:

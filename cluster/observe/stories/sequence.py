@@ -49,7 +49,7 @@ from cluster.observe.stories.quorum_count import (
     QuorumCount,
     count_copies,
 )
-from cluster.observe.stories.sequence_row import RowKind, SequenceRow, annotation_row
+from cluster.observe.stories.sequence_row import RowKind, SequenceRow, annotation_row, dim_note_row
 from cluster.observe.stories.story import (
     LEARNERS_MAX,
     CausalTrace,
@@ -122,7 +122,15 @@ def _label_as_stale_read(diagram: SequenceDiagram, read: KeyOperation) -> Sequen
         if row.shape == "decision":
             labels = (f"✕ {word}: {phrase}", f"✕ {term}", f"✕ {word}")
         rows.append(
-            replace(row, labels=labels, role="bad", topic=topic, explanation=text, kind="plain")
+            replace(
+                row,
+                labels=labels,
+                role="bad",
+                is_dim=False,
+                topic=topic,
+                explanation=text,
+                kind="plain",
+            )
         )
     return replace(diagram, rows=tuple(rows))
 
@@ -191,7 +199,10 @@ def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:
         labels = unanswered_ping_labels(arrow.to)
     row = SequenceRow(fact, shape, source, arrow.to, labels, role, terms.topic, explanation)
     kind = "uncounted reply" if terms.reply and family == "repair" else "plain"
-    return replace(row, lost=arrow.lost, is_unobserved=arrow.is_unobserved, kind=kind)
+    is_dim = family == "repair"
+    return replace(
+        row, lost=arrow.lost, is_unobserved=arrow.is_unobserved, kind=kind, is_dim=is_dim
+    )
 
 
 def _result_kind(result: OperationFinished) -> RowKind:
@@ -304,7 +315,7 @@ class _OperationRowBuilder:
             )
         if not self._has_client:
             text = f"{fact.node} receives a forwarded {request.kind} whose start was not traced."
-            return annotation_row(fact, "note", labels, "muted", "Request", text, *placement)
+            return dim_note_row(fact, labels, "Request", text, *placement)
         text = f"A client sends {labels[0]} to {fact.node}.", *placement
         row = SequenceRow(fact, "request", CLIENT, fact.node, labels, "accent", "Request", text)
         return replace(row, value_labels=named)
@@ -364,7 +375,7 @@ class _OperationRowBuilder:
         if arrow.kind in RESULTS and self._result is not None:
             return replace(row, role=result_role(self._result), kind=_result_kind(self._result))
         if arrow.kind in REPLICA_RESPONSES and not arrow.lost:
-            return replace(row, role="muted", in_flight=True, kind="uncounted reply")
+            return replace(row, role="muted", is_dim=True, in_flight=True, kind="uncounted reply")
         return row
 
     def _is_fallback(self, node: NodeId) -> bool:
@@ -433,7 +444,7 @@ class _OperationRowBuilder:
         replicated = self._architecture != "primary" and result.kind != "get"
         subject = "replication" if replicated else f"request to {joined(missing, 2)}"
         labels = (f"{subject} not traced", "not traced")
-        yield annotation_row(fact, "note", labels, "muted", "Untraced messages", *text)
+        yield dim_note_row(fact, labels, "Untraced messages", *text)
 
     def _untraced_note_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         text = (
@@ -441,7 +452,7 @@ class _OperationRowBuilder:
             f"The messages of {self._coordinator} are missing, because nodes trace only a sample.",
         )
         labels = (f"{self._coordinator}'s messages not traced", "not traced")
-        return annotation_row(fact, "note", labels, "muted", "Sampling", *text)
+        return dim_note_row(fact, labels, "Sampling", *text)
 
     def _response_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         took = latency(result.took_us)
@@ -527,7 +538,7 @@ def _failure_detection_rows(trace: CausalTrace, is_external: bool) -> Iterator[S
                     "One missed probe proves nothing, because a packet can be lost or late.",
                 )
                 labels = (f"no reply in {latency(waited)}", "no reply")
-                yield annotation_row(fact, "note", labels, "muted", "Missed probe", *text)
+                yield dim_note_row(fact, labels, "Missed probe", *text)
             case MemberChanged(claim=claim) if fact is changes[claim.state][0]:
                 row = _first_state_change_row(fact, claim.name, claim.state)
                 yield _with_polling_note(row, [fact], claim) if is_external else row

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final, Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.values.members import NodeId
@@ -56,6 +57,8 @@ class SequenceRow(Struct, frozen=True):
     """Those of the `labels` that end with the written value."""
     count_labels: tuple[str, ...] = ()
     """Those of the `labels` that begin with `copy_number` and a noun, for a peer's current copy."""
+    is_dim: bool = False
+    """Whether the row only accompanies the story, so that no picture emphasizes it."""
 
     @property
     def is_arrow(self) -> bool:
@@ -75,3 +78,7 @@ def annotation_row(
 ) -> SequenceRow:
     """Return a decision or a note on the lifeline of the node that reported `fact`."""
     return SequenceRow(fact, shape, fact.node, fact.node, labels, colour, title, explanation)
+
+
+def dim_note_row(fact: Fact, labels: tuple[str, ...], title: str, *explanation: str) -> SequenceRow:
+    return replace(annotation_row(fact, "note", labels, "muted", title, *explanation), is_dim=True)

@@ -30,6 +30,7 @@ from cluster.facts.node import (
     SuspicionRaised,
 )
 from cluster.observe.stories.trace_index import TraceIndex, suspected_member
+from cluster.observe.view.key_operation import without_outcome
 from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.message_rates import message_family_of
 from cluster.values.key_names import KeyName, is_about_key, key_label
@@ -474,7 +475,7 @@ def failure_reason(result: OperationFinished) -> str:
     """Return the reason for a failure, without the outcome that its message starts with. The result
     is empty for a success, and for a node before release 0.5.
     """
-    return result.reason.removeprefix("not written: ").removeprefix("not read: ").rstrip(".")
+    return without_outcome(result.reason).rstrip(".")
 
 
 def reported_member_states(trace: CausalTrace) -> set[MemberState]:

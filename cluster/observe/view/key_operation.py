@@ -176,6 +176,11 @@ def printable_text(text: str) -> str:
     return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
 
 
+def without_outcome(detail: str) -> str:
+    """Shorten a node's explanation of a failure for a sentence that already states the outcome."""
+    return detail.removeprefix("not read: ").removeprefix("not written: ")
+
+
 def describe_operation(operation: KeyOperation, max_value_chars: int = LABEL_CHARS_MAX) -> str:
     """Return the state of an operation as a sentence that starts with the outcome."""
     key, via = (
@@ -201,8 +206,7 @@ def describe_operation(operation: KeyOperation, max_value_chars: int = LABEL_CHA
         case "pending":
             return f"{'Writing' if writing else 'Reading'} {key} {via}…"
         case "failed":
-            reason = operation.detail.removeprefix("not read: ").removeprefix("not written: ")
-            return f"{noun} of {key} {via} failed: {reason}"
+            return f"{noun} of {key} {via} failed: {without_outcome(operation.detail)}"
         case "unknown":
             return f"Outcome unknown: the write of {key} {via} might still be applied ({operation.detail})"
         case "absent":

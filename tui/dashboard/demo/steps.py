@@ -125,10 +125,11 @@ def _first_step(
         command = StartExperiment(experiment.name, waits_for_key=True)
         return press("continue", command, start)
     move, victim = experiment.moves[0], victim_of(scene, experiment)
-    effects = _effects(move.offers, Situation(scene.view, scene.now, victim))
+    at = Situation(scene.view, scene.now, victim)
+    effects = _effects(move.offers, at)
     if progress.passed or progress.run is not None:  # The screen still shows the previous subject.
         topic = f"for experiment {number}"
-        effects = [*(f"{topic}: {each.removeprefix('to ')}" for each in effects), effects[-1]]
+        effects = [*(f"{topic}: {offer}" for offer in filled(move.offers, at)), effects[-1]]
     command = StartExperiment(experiment.name, victim)
     return press(_key_of(move, scene, screen, victim), command, *effects)
 

@@ -246,7 +246,8 @@ def _other_hint_row(delivered: Report) -> Step:
 def _hint_count_row(delivered: Report) -> Step:
     meaning = Meaning("hints delivered", count=delivered.count)
     labels = counted(delivered.count, "hint"), f"{delivered.count:,}"
-    return arrows(meaning, [(delivered.node, delivered.peer)], labels, "muted", delivered.at)
+    step = arrows(meaning, [(delivered.node, delivered.peer)], labels, "muted", delivered.at)
+    return step._replace(is_dim=True)
 
 
 def _hints_total(stage: Stage, delivered: Sequence[Report]) -> list[Step]:

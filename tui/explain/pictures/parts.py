@@ -77,8 +77,9 @@ def values_text(values: Sequence[str]) -> str:
     return " and ".join(values) if len(values) <= 2 else counted(len(values), "value")
 
 
-def note(meaning: Meaning, *variants: str, role: str = "muted", at: int = 0) -> Step:
-    return Step(role=role, note=variants, at=at, meaning=meaning)
+def note(meaning: Meaning, *variants: str, role: str | None = None, at: int = 0) -> Step:
+    """Return a text across the lifelines. It is dim unless it has a colour role."""
+    return Step(role=role or "muted", note=variants, at=at, meaning=meaning, is_dim=role is None)
 
 
 def no_report(kind: MarkKind, *variants: str) -> Step:

@@ -14,8 +14,6 @@ from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.lifelines import paint_steps
 from tui.screens.overview.step_labels import Span, labels_of, remark_label, spans_of
 
-DIM: Final = "muted"
-"""The role of a step that isn't the focus."""
 _HEAD: Final = ("█▄ ", "███", "█▀ ")
 _CROSS: Final = ("▀▄ ▄▀", "  █  ", "▄▀ ▀▄")
 WIDE_ROWS: Final = 3
@@ -27,7 +25,7 @@ def paint_arrows(
 ) -> None:
     """Draw the most important steps, and widen those that aren't dim."""
     steps = most_important(tuple(steps), box.height)
-    wide = [step for step in steps if step.role != DIM]
+    wide = [step for step in steps if not step.is_dim]
     if len(wide) > 1 and box.height < len(steps) * (WIDE_ROWS + 1):
         wide = wide[-1:]  # Wide steps would touch, so only the result is wide.
     if box.height < len(steps) + WIDE_ROWS - 1:
@@ -51,7 +49,7 @@ def paint_rows(
     y = box.y + (spare_rows > 0)
     for step, height in zip(steps, heights, strict=True):
         spans, middle = spans_of(layout, step), y + height // 2
-        if step.note and step.role != DIM:
+        if step.note and not step.is_dim:
             left, right = layout.columns[0].centre, layout.columns[-1].centre
             band = Box(left - 1, y, right - left + 3, height)
             text = first_fitting(step.note, band.width) or step.note[-1]
