@@ -171,6 +171,9 @@ class Disk:
         """Return the (partition, key) of every corrupt record, sorted."""
         return sorted(self._corrupt)
 
+    def has_corrupt_record(self, partition: int, key: bytes) -> bool:
+        return (partition, key) in self._corrupt
+
     def record(self, partition: int, key: bytes) -> Record | None:
         """Return the durable record of a key, or None if it is missing or corrupt."""
         if (partition, key) in self._corrupt:

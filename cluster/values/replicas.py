@@ -85,6 +85,8 @@ class ReplicaJson(Struct, frozen=True):
     """The latest changes that the node remembers, oldest first. None under `failover` and
     `majority`, and from earlier releases.
     """
+    corrupt: bool = False
+    """Whether the node has a record whose checksum is wrong. Such a record has no siblings."""
 
     @property
     def version_ids(self) -> tuple[tuple[str, int], ...]:

@@ -49,7 +49,8 @@ paths:
           value to 256 bytes. `full` returns whole values in base64, and typed values as JSON text. The status is
           200 even if the node has no record. You can't combine this parameter with `r` or `pr`. `hints_for` lists
           the nodes to which this node still has to deliver the key. `arrivals` lists the key's last four writes
-          and four repairs, and is null in `failover` and `majority`.
+          and four repairs, and is null in `failover` and `majority`. `corrupt` is true if the record's checksum
+          is wrong. Such a record has no siblings, and this request doesn't start its repair.
         schema:
           type: string
           enum:

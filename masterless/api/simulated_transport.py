@@ -16,9 +16,12 @@ from cluster.client.protocol import HttpReply, Request, TransportError
 from cluster.config import SECOND
 from cluster.protocol.effects import Response
 from cluster.protocol.inputs import Request as NodeRequest
+from cluster.protocol.store.ring import partition_of
 from cluster.runtime.http_api.http import ServedNode
+from cluster.runtime.http_api.routes_kv import corrupt_replica_json
 from cluster.sim.http_routes import serve_without_event_loop
 from cluster.sim.stepping.gate import MessageGate
+from cluster.values.replicas import ReplicaJson
 
 SIMULATION_LOCK: Final = RLock()
 """Lock that lets only one thread at a time run simulated nodes. All simulations use the same lock,
@@ -85,6 +88,13 @@ class _SimulatedNode:
         self._gate = gate
         self._run_until = run_until
         self._timeout_s = timeout_s
+
+    def describe_corrupt_record(self, key: bytes) -> ReplicaJson | None:
+        host = self._gate.world.host(self.name)
+        partition = partition_of(key, self.config.ring.partitions)
+        if host.node is None or host.paused or not host.disk.has_corrupt_record(partition, key):
+            return None
+        return corrupt_replica_json(host.name, host.node.replica, partition, key)
 
     async def request(self, request: NodeRequest, /) -> Response:
         responses: list[Response] = []

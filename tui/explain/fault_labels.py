@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster.analysis.incidents.member_views import ActiveFault
+from cluster.observe.details.short_values import shortened
 from cluster.observe.view.model import ClusterView
 from cluster.values.fault_amounts import describe_amount
 from cluster.values.faults import FAULTS
+from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 
 Labels = tuple[str, ...]
@@ -21,9 +23,14 @@ def labels_of(fault: ActiveFault) -> Labels:
 
 
 def host_fault_labels(view: ClusterView, name: NodeId) -> list[Labels]:
-    """Return a label for each fault of a node's disk and clock, oldest first."""
+    """Return a label for each fault of a node's disk and clock, and one for its corrupt records."""
     faults = view.casebook.lives.host_faults
-    return [labels_of(fault) for fault in faults if fault.subject == name]
+    labels = [labels_of(fault) for fault in faults if fault.subject == name]
+    keys = [each.key for each in view.damaged_records if each.node == name and not each.repaired_at]
+    if keys:
+        key = shortened(escape_key(keys[0])) if len(keys) == 1 else f"{len(keys)} keys"
+        labels.append(tuple(template.format(key=key) for template in FAULTS["corrupt"].card))
+    return labels
 
 
 def combine_labels(faults: Sequence[Labels]) -> Labels:

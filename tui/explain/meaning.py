@@ -52,6 +52,9 @@ MarkKind = Literal[
     "lacks",  # The node's copy of the followed key doesn't have `values`. Without them, it has none.
     "concurrent",  # The nodes have had several versions of the followed key.
     "value changed",  # The node's copy of the followed key changed from `before` to `values`.
+    "corrupt",  # The nodes' records of the key `code` are corrupt.
+    "record repaired",  # The node's corrupt record of the key `code` was replaced, by `about` if that is stated.
+    "wrong timestamp",  # The node stamped the followed key's `values` with an offset of `count` milliseconds.
     "receiving",  # The nodes are copying partitions.
     "replicas copied",  # The nodes received `count` partition replicas, if that is stated.
     "replicas started",  # The nodes began to serve `count` replicas, and reported no transfer.

@@ -64,7 +64,7 @@ PAUSE_MAX_US: Final = 20 * SECOND
 """Longest time without a write, however often nodes fail and recover."""
 ORDERED_PAUSE_MAX_US: Final = 60 * SECOND
 """Time after which an ordered pause ends, because a link or a rewind can omit the order to resume."""
-_NODE_FAULTS: Final = ("kill", "stop", "wipe", "pause", "isolate", "leave", "drain")
+_NODE_FAULTS: Final = ("kill", "stop", "wipe", "pause", "isolate", "leave", "drain", "clock")
 
 Copies = Mapping[NodeId, ReplicaJson]
 """What each responding node stores for a key."""
@@ -134,6 +134,8 @@ class DemoKeyWriter:
         self._written_at: TimeUs = 0
         self._paused_until: TimeUs = 0
         self._ordered_write: WriterOrder | None = None
+        self._stamping_nodes: Sequence[NodeId] = ()
+        """The node whose clock the next write is to show. A replica stamps the writes that it receives."""
         self._awaits_agreement = False
         self._early_writes = 0
         """Number of sides that haven't been written since the latest failure."""
@@ -173,9 +175,12 @@ class DemoKeyWriter:
             )
             self._own_key = next(unused, self._own_key)
 
-    def expect_fault(self) -> None:
+    def expect_fault(self, fault: FaultAction, now: TimeUs) -> None:
         """Let the next write enter at a replica, even if the fault leaves all nodes connected."""
         self._needs_replica = True
+        self._stamping_nodes = fault.nodes if fault.row.effect == "clock" else ()
+        if fault.key == self.key:  # The next write repairs the record, which must be seen first.
+            self._due_at = max(self._due_at, now + PERIOD_US)
 
     def next_write(self, now: TimeUs, copies: Copies, sides: Sides) -> PlannedWrite | None:
         """Return the write that is due now, if there is one."""
@@ -234,7 +239,7 @@ class DemoKeyWriter:
         for name in side:
             context = join_contexts(context, copies[name].context)
         self._entered_at[node] = now
-        self._needs_replica = False
+        self._needs_replica, self._stamping_nodes = False, ()
         value = VALUES[self._write_count % len(VALUES)]
         self._write_count += 1
         self._early_writes = max(0, self._early_writes - 1)
@@ -245,6 +250,7 @@ class DemoKeyWriter:
 
     def _choose_entry_node(self, copies: Copies, side: Sequence[NodeId]) -> NodeId:
         replicas = [name for name in side if copies[name].owner] or side
+        replicas = [name for name in replicas if name in self._stamping_nodes] or replicas
         if not self._rotates:
             return replicas[0]
         candidates = replicas if self._needs_replica or self._early_writes else side

@@ -1,4 +1,6 @@
-"""Chooses the keys whose disks an observer audits: those that were written while they were followed."""
+"""Chooses the keys whose disks an observer audits: those that were written while they were followed,
+and those with a record that was corrupted on purpose.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +11,9 @@ from msgspec.structs import replace
 
 from cluster.client.demo_key.writer import is_own_value
 from cluster.config import SECOND, TimeUs
+from cluster.facts.node import FaultInjected
 from cluster.facts.observer import DisksAudited
+from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
 from cluster.values.replicas import ReplicaJson
 
@@ -26,19 +30,29 @@ class WrittenKeys:
 
     def __init__(self) -> None:
         self._newest_writes: dict[str, TimeUs] = {}
+        self._corrupted: list[str] = []
+        self._trusts_clocks = True
 
     @property
     def keys(self) -> tuple[str, ...]:
-        return tuple(self._newest_writes)
+        return tuple(dict.fromkeys((*self._newest_writes, *self._corrupted)))
+
+    def note_fault(self, fault: FaultInjected) -> None:
+        if fault.key:
+            others = [key for key in self._corrupted if key != fault.key]
+            self._corrupted = [*others, fault.key][-KEYS_MAX:]
+        if FAULTS[fault.kind].effect == "clock":
+            self._trusts_clocks = False
 
     def note_record(self, key: str, record: ReplicaJson, followed_since: TimeUs) -> None:
         """Add the followed key if one of its records has a new value."""
         for version in record.siblings:
             known = self._newest_writes.get(key, followed_since - CLOCK_SKEW_US)
-            if version.written_at > known and not is_own_value(version):
+            is_new = version.written_at > known or not self._trusts_clocks
+            if is_new and not is_own_value(version):
                 self._newest_writes.pop(key, None)
                 self._newest_writes[key] = version.written_at
-        for oldest in self.keys[:-KEYS_MAX]:
+        for oldest in list(self._newest_writes)[:-KEYS_MAX]:
             del self._newest_writes[oldest]
 
 
@@ -47,9 +61,9 @@ def audit_report(key: str, records: Mapping[NodeId, ReplicaJson]) -> DisksAudite
     stored: list[ReplicaJson] = []
     empty: list[NodeId] = []
     for name, record in records.items():
-        if record.context or record.siblings:
+        if record.context or record.siblings or record.corrupt:
             versions = tuple(replace(each, value="", room=None) for each in record.siblings)
-            stored.append(ReplicaJson(name, record.owner, record.context, versions))
+            stored.append(replace(record, node=name, siblings=versions, hints_for=()))
         else:
             empty.append(name)
     return DisksAudited(key, tuple(stored), tuple(empty))

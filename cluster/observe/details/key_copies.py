@@ -13,7 +13,7 @@ from typing import Final, Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.config import SECOND
+from cluster.config import MS, SECOND
 from cluster.observe.details.key_detail import is_mergeable, key_hash_partition_and_owners
 from cluster.observe.details.key_writes import (
     KeyWrite,
@@ -27,12 +27,15 @@ from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.nodes.liveness import liveness
 from cluster.observe.state.nodes.node_states import node_states, state_predicate
 from cluster.observe.state.system import has_left
+from cluster.observe.view.damaged_records import DamagedRecord
 from cluster.observe.view.episodes.model import ClusterSnapshot
 from cluster.observe.view.followed_key import FollowedKey, ObservedCopy, includes
 from cluster.observe.view.format import StatusLine, Tone, joined, singular_or_plural
 from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.records.versions import join_contexts
+from cluster.values.fault_amounts import describe_amount
+from cluster.values.faults import FAULTS
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from cluster.values.replicas import Arrival, Context, ReplicaJson
@@ -45,6 +48,7 @@ CopyState = Literal[
     "siblings",
     "missing",
     "wiped",
+    "corrupt",
     "none",
     "unknown",
 ]
@@ -57,15 +61,19 @@ CopyState = Literal[
 - `siblings`: several concurrent values, and no node has a newer one.
 - `missing`: nothing, although the node is a replica and the key has been written.
 - `wiped`: nothing, because the node's disk was erased.
+- `corrupt`: a record whose checksum is wrong, and which reads as absent.
 - `none`: nothing, as expected.
 - `unknown`: the node has not responded since the key was chosen, or is alive but can't be read.
 """
 ARRIVAL_US: Final = 4 * SECOND
 """Time for which a node is marked after it has received a write that it had missed."""
+REPAIR_US: Final = 6 * SECOND
+"""Time for which the repair of a corrupt record is shown."""
 TEMPORARY: Final = "temporary"
 _STATE_LABELS: Final[dict[CopyState, tuple[str, Tone]]] = {
     "unknown": ("unknown", "muted"),
     "wiped": ("wiped", "bad"),
+    "corrupt": ("corrupt", "bad"),
     "missing": ("no value", "bad"),
     "outdated": ("outdated", "bad"),
     "leftover": (TEMPORARY, "muted"),
@@ -111,6 +119,10 @@ class NodeCopy(Struct, frozen=True):
     """The key's recent values, from which a shortened value must differ."""
     arrivals: tuple[Arrival, ...] = ()
     """The latest messages that changed the copy, as far as the node reports them."""
+    is_repaired: bool = False
+    """Whether the copy has just replaced a corrupt record."""
+    clock_offset_us: int = 0
+    """The injected offset of the clock that stamped the copy's only value."""
 
     @property
     def is_newest(self) -> bool:
@@ -169,6 +181,7 @@ def key_copies(view: ClusterView, key: str, now: int) -> KeyCopies:
             name for name, state in node_states(view, now).items() if state.word == "silent"
         ),
         arrived=_recent_arrivals(followed, now),
+        repaired=tuple(each.node for each in recent_repairs(view, now) if each.key == key),
     )
     return _cache.get(followed, situation, lambda: _compare_copies(followed, situation))
 
@@ -191,6 +204,13 @@ def snapshot_copies(snapshot: ClusterSnapshot, key: str) -> KeyCopies:
     return _cache.get(followed, situation, lambda: _compare_copies(followed, situation))
 
 
+def recent_repairs(view: ClusterView, now: int) -> list[DamagedRecord]:
+    """Return the corrupt records that have just been replaced, the latest repair last."""
+    repaired = [each for each in view.damaged_records if each.repaired_at]
+    recent = [each for each in repaired if now - each.repaired_at < REPAIR_US]
+    return sorted(recent, key=lambda each: each.repaired_at)
+
+
 def _recent_arrivals(followed: FollowedKey, now: int) -> tuple[NodeId, ...]:
     return tuple(
         name
@@ -210,6 +230,7 @@ class _Situation(Struct, frozen=True):
     departed: tuple[NodeId, ...]
     silent: tuple[NodeId, ...]
     arrived: tuple[NodeId, ...]
+    repaired: tuple[NodeId, ...] = ()
 
 
 _NOT_OBSERVED: Final = FollowedKey()
@@ -266,12 +287,23 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
             branch=newest.index(copy.history) if state == "conflicting" else 0,
             known_values=values,
             arrivals=held.arrivals or (),
+            is_repaired=name in situation.repaired,
+            clock_offset_us=_clock_offset_us(followed, held),
         )
         nodes[name] = _with_label(node_copy)
     if not followed.copies:
         return KeyCopies(situation.key, nodes)
     caption = _caption(situation, list(nodes.values()), was_stored=followed.was_stored)
     return KeyCopies(situation.key, nodes, caption, writes, values)
+
+
+def _clock_offset_us(followed: FollowedKey, held: ReplicaJson) -> int:
+    return followed.clocks.offset_us_of(held.siblings[0]) if len(held.siblings) == 1 else 0
+
+
+def offset_text(offset_us: int) -> str:
+    """Return a clock offset as the user typed it, such as "+1h"."""
+    return describe_amount(FAULTS["clock"], offset_us // MS)
 
 
 def known_values(followed: FollowedKey) -> tuple[str, ...]:
@@ -311,6 +343,8 @@ def _confirmed_history(
 
 
 def _state_of(copy: ObservedCopy, newest: list[Context], *, is_expected: bool) -> CopyState:
+    if copy.held is not None and copy.held.corrupt:
+        return "corrupt"
     if copy.held is None or not copy.history:
         if copy.wiped and (is_expected or not copy.responds):
             return "wiped"
@@ -352,8 +386,12 @@ def _label_and_tone(copy: NodeCopy) -> tuple[str, Tone]:
         return ("merged", "muted") if copy.is_mergeable else ("siblings", "warn")
     if copy.dropped:
         return f"lost {shortened(copy.dropped[0], copy.known_values)}", "bad"
+    if copy.is_repaired:
+        return "repaired", "good"
     if copy.caught_up:
         return "caught up", "good"
+    if copy.clock_offset_us and copy.is_replica:
+        return f"stamped {offset_text(copy.clock_offset_us)}", "warn"
     return ("replica" if copy.is_replica else TEMPORARY), "muted"
 
 
@@ -389,6 +427,9 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
         lost = shortened(overwritten[0].dropped[0], overwritten[0].known_values)
         text = f"{joined(_names(overwritten))} discarded {lost} and took {write}."
         return StatusLine(text, "bad", f"{lost} was discarded.")
+    if corrupt := [copy for copy in copies if copy.state == "corrupt"]:
+        first = f"{key} is corrupt on {joined(_names(corrupt))}."
+        return StatusLine(f"{first} {value} is still on {joined(_names(holders))}.", "warn", first)
     if lagging := lagging_copies(copies):
         return _lag_caption(lagging, holders, write=write, value=value)
     if arrived := [copy for copy in holders if copy.caught_up]:
@@ -430,6 +471,10 @@ def _absent_replica_note(copies: list[NodeCopy], running: list[NodeCopy]) -> str
 def _caption_without_value(key: str, copies: list[NodeCopy], *, was_stored: bool) -> StatusLine:
     if any(copy.state == "unknown" for copy in copies):
         return StatusLine(f"No responding node stores {key}.", "warn")
+    if any(copy.state == "corrupt" for copy in copies):
+        return StatusLine(
+            f"{key} is lost: every record of it is corrupt.", "bad", f"{key} is lost."
+        )
     if was_stored:
         return StatusLine(f"{key} is lost: no node stores it any more.", "bad", f"{key} is lost.")
     return StatusLine(f"No node stores {key}.", "muted")

@@ -14,6 +14,7 @@ from operator import attrgetter
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.config import MS
 from cluster.facts.envelope import Fact
@@ -159,6 +160,8 @@ def key_history(
     events = sorted(filter(None, lines), key=by_time)[-KEY_EVENTS_MAX:]
     contexts = [merge_causal_contexts(copies)]
     if followed is not None and followed.key == key:
+        correct = followed.clocks.corrected
+        copies = tuple(replace(c, held=correct(c.held)) if c.held else c for c in copies)
         contexts += [copy.held.context for copy in followed.copies.values() if copy.held]
         for sibling in _siblings_by_version(copies).values():
             events += _events_for_holders(sibling, followed, contexts)

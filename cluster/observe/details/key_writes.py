@@ -61,11 +61,16 @@ def _set_elements(version: SiblingJson) -> str:
 def key_writes(followed: FollowedKey) -> tuple[KeyWrite, ...]:
     """Return the traced writes of the followed key, oldest first."""
     unclaimed = {version_id_of(version): version for version in followed.versions}
+    estimates = {each.written_at for each in followed.clocks.stamps if each.is_estimate}
     writes: dict[TracedWrite, KeyWrite] = {}
     # A saved write certainly has a version, so it chooses before a write that might have none.
     for traced in sorted(followed.writes, key=lambda w: (_outcome_of(w) != "saved", -w.began)):
         write = KeyWrite(traced.node, traced.began, _outcome_of(traced), traced.result)
-        candidates = [each for each in unclaimed if _could_store(write, written_at=each[0])]
+        candidates = [
+            each
+            for each in unclaimed
+            if _could_store(write, written_at=each[0], is_estimate=each[0] in estimates)
+        ]
         if candidates:
             version_id = min(candidates)
             value = unquoted_text(unclaimed.pop(version_id))
@@ -78,9 +83,10 @@ def _outcome_of(write: TracedWrite) -> WriteOutcome:
     return "pending" if write.result is None else WRITE_OUTCOMES[write.result.outcome]
 
 
-def _could_store(write: KeyWrite, *, written_at: TimeUs) -> bool:
+def _could_store(write: KeyWrite, *, written_at: TimeUs, is_estimate: bool) -> bool:
     if write.outcome == "refused":
         return False
     took_us = write.result.took_us if write.result is not None else 0
-    span_us = took_us if write.outcome == "saved" else max(took_us, _LATE_WRITE_US)
+    is_exact = write.outcome == "saved" and not is_estimate
+    span_us = took_us if is_exact else max(took_us, _LATE_WRITE_US)
     return write.began <= written_at <= write.began + span_us

@@ -52,6 +52,7 @@ def follow_key(followed: FollowedKey, at: int, chosen: KeyFollowed) -> FollowedK
         writes=known.writes,
         versions=known.versions,
         earlier=earlier,
+        clocks=followed.clocks,
     )
 
 
@@ -157,7 +158,7 @@ def _was_missed(
     is_numbered_by_master: bool,
 ) -> bool:
     """Return whether a node that receives `new` has been outdated for some time."""
-    if old.held is None or not new.context:
+    if old.held is None or old.held.corrupt or not new.context:
         return False
     for copy in followed.copies.values():
         has_what_arrived = includes(new.context, _context_of(copy)) and bool(copy.history)

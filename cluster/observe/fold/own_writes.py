@@ -76,6 +76,8 @@ def _with_record(write: OwnWrite, record: ReplicaJson, architecture: Architectur
         return replace(write, holders=write.holders | {name}, fate="stored", absent_since=0)
     if write.fate != "lost" and _is_replaced(write, record, architecture):
         return replace(write, holders=frozenset(), fate="replaced")
+    if record.corrupt and name in write.holders:
+        write = replace(write, corrupt_on=write.corrupt_on | {name})
     return _without_holder(write, name)
 
 
@@ -89,7 +91,7 @@ def _is_replaced(write: OwnWrite, record: ReplicaJson, architecture: Architectur
         case "majority":
             return bool(later)
         case "failover":  # A master that never had the write discards it instead of replacing it.
-            return any(each.replica in write.holders for each in later)
+            return any(each.replica in write.holders | write.corrupt_on for each in later)
 
 
 def _without_holder(write: OwnWrite, name: NodeId) -> OwnWrite:

@@ -19,6 +19,7 @@ import msgspec
 from cluster.client.demo_key.writer import without_user_values
 from cluster.client.demo_key.written_keys import AUDIT_PERIOD_US, WrittenKeys, audit_report
 from cluster.config import SECOND
+from cluster.facts.node import FaultInjected
 from cluster.facts.observer import CopyObserved, DisksAudited, KeyFollowed
 from cluster.observe.view.followed_key import lacks_write
 from cluster.runtime import clock
@@ -126,8 +127,16 @@ class CopyPoller:
         self._emit(CopyObserved(self.key, name, held))
         if held is not None and self._is_chosen and self._polls_own_nodes:
             self._written.note_record(self.key, held, self._followed_since)
-            if self._written.keys and self._audit_task is None:
-                self._audit_task = asyncio.create_task(self._audit_written_keys(), name="audit")
+            self._start_audit()
+
+    def note_fault(self, fault: FaultInjected) -> None:
+        """Take account of a fault that this process has injected into its own nodes."""
+        self._written.note_fault(fault)
+        self._start_audit()
+
+    def _start_audit(self) -> None:
+        if self._written.keys and self._audit_task is None:
+            self._audit_task = asyncio.create_task(self._audit_written_keys(), name="audit")
 
     async def stop(self) -> None:
         tasks = self._task, self._audit_task

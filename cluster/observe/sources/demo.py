@@ -125,8 +125,9 @@ class DemoSource:
         """Inject or end a fault, even in the links of a node that has exited."""
         self._audit_after = clock.now()
         async with self._planning:
-            await self._switch_key_if_missed(requested_fault(request))
-            self.writer.expect_fault()
+            fault = requested_fault(request)
+            await self._switch_key_if_missed(fault)
+            self.writer.expect_fault(fault, clock.now())
             # This is the last chance to see what the fault's target stores.
             if key := self._live.copies.key:
                 for name, held in (await self._read_copies(key)).items():

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.facts.node import OperationFinished
 from cluster.values.members import NodeId
@@ -86,6 +87,49 @@ class EarlierKey(Struct, frozen=True, gc=False):
     versions: tuple[SiblingJson, ...] = ()
 
 
+class ClockPeriod(Struct, frozen=True, gc=False):
+    """A period in which an injected fault offset the timestamps of a node's writes."""
+
+    node: NodeId
+    offset_us: int
+    began: int
+    ended: int = 0
+
+
+class WrongStamp(Struct, frozen=True, gc=False):
+    """The timestamp that a version has on disk, and the time at which it was really written."""
+
+    stamp: int
+    written_at: int
+    is_estimate: bool = False
+    """Whether `written_at` is only the time at which the version was first seen, because a `failover`
+    master derived the timestamp from that of the previous version.
+    """
+
+
+class WrongClocks(Struct, frozen=True, gc=False):
+    """The injected clock offsets, and the versions of any key that they have affected."""
+
+    periods: tuple[ClockPeriod, ...] = ()
+    stamps: tuple[WrongStamp, ...] = ()
+
+    def corrected(self, record: ReplicaJson) -> ReplicaJson:
+        """Return a record from a node's disk, with the real times of its writes."""
+        times = {each.stamp: each.written_at for each in self.stamps}
+        siblings = tuple(
+            replace(each, written_at=times.get(each.written_at, each.written_at))
+            for each in record.siblings
+        )
+        return replace(record, siblings=siblings)
+
+    def offset_us_of(self, version: SiblingJson) -> int:
+        """Return the offset of the clock that stamped a corrected version."""
+        for each in self.stamps:
+            if each.written_at == version.written_at and not each.is_estimate:
+                return each.stamp - each.written_at
+        return 0
+
+
 class FollowedKey(Struct, frozen=True, gc=False):
     """The one key whose stored values are observed. `FollowedKey()` means that there is none."""
 
@@ -108,6 +152,8 @@ class FollowedKey(Struct, frozen=True, gc=False):
     fork: Fork | None = None
     """The latest conflict, if each of its versions was observed with its own vector."""
     earlier: EarlierKey | None = None
+    clocks: WrongClocks = WrongClocks()
+    """The corrections that have been applied to every `written_at` of these versions."""
 
 
 def includes(history: Context, other: Context) -> bool:

@@ -27,6 +27,7 @@ from cluster.facts.node import UpdateSource
 from cluster.facts.observer import WatchSampled, WorkloadCounted
 from cluster.observe.view.application import ApplicationView
 from cluster.observe.view.clients import ClientsView
+from cluster.observe.view.damaged_records import DamagedRecords
 from cluster.observe.view.episodes.log import EpisodeLog
 from cluster.observe.view.followed_key import FollowedKey
 from cluster.observe.view.leader_history import LeaderHistory
@@ -797,6 +798,8 @@ class ClusterView(Struct, frozen=True, gc=False):
     """How the observer reaches the nodes. "indirect" is a route or a forwarded port."""
     lost_hints: dict[NodeKey, LostHints] = {}
     """The latest loss of hints for each node that has had one."""
+    damaged_records: DamagedRecords = ()
+    """The latest records that were corrupted, oldest first, including the repaired ones."""
 
     @property
     def is_stopped(self) -> bool:

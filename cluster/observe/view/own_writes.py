@@ -31,6 +31,8 @@ class OwnWrite(Struct, frozen=True, gc=False):
     fate: WriteFate = "stored"
     absent_since: int = 0
     """The time of the first of the consecutive audits that ruled out every disk, or 0."""
+    corrupt_on: frozenset[NodeId] = frozenset()
+    """The former holders whose records were corrupted."""
 
 
 def unrepaired_losses(writes: tuple[OwnWrite, ...]) -> tuple[OwnWrite, ...]:

@@ -31,6 +31,7 @@ from cluster.runtime.http_api.preconditions import (
 )
 from cluster.values.faults import ActiveFaultDescriptions, Direction, FaultKind
 from cluster.values.members import EpochAndSeq, NodeId
+from cluster.values.replicas import ReplicaJson
 from cluster.values.request_errors import NOT_STORED
 from cluster.values.snapshot import DroppedMessageCount
 
@@ -267,6 +268,10 @@ class ServedNode(Protocol):
         """Inject or heal a fault in the node's transport, and return the active faults. Raise
         ValueError if the arguments are invalid.
         """
+        ...
+
+    def describe_corrupt_record(self, key: bytes) -> ReplicaJson | None:
+        """Return the node's record of a key if it is corrupt. The node doesn't learn of the damage."""
         ...
 
     def faults_for_all_peers(self) -> tuple[FaultKind, ...]:

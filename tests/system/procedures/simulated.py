@@ -41,6 +41,9 @@ class _ServedNode:
         self._world, self._host = world, host
         self.name, self.config = host.node_name, host.node.config
 
+    def describe_corrupt_record(self, _key: bytes) -> None:
+        return None
+
     async def request(self, request: NodeRequest) -> Response:
         responses: list[Response] = []
         self._world.ask(self._host.name, request, responses.append)

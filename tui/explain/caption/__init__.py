@@ -25,19 +25,21 @@ from typing import Final
 from cluster.observe.details.key_copies import KeyCopies
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
-from tui.explain.caption import faults, masters, requests, values
+from tui.explain.caption import clocks, corruption, faults, masters, requests, values
 from tui.explain.caption.drawn import DrawnOperation
 from tui.explain.caption.moment import Caption, Moment, observe_moment
 
 _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     faults.no_running_node,
     faults.forming,
+    corruption.every_record,
     values.stale_read,
     values.lost_key,
     values.discarded_write,
     values.lost_write,
     values.unconfirmed_write,
     masters.several_masters,
+    corruption.followed_record,
     masters.no_master,
     masters.split,
     values.refused_write,
@@ -54,6 +56,8 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     values.hint,
     values.missing_copy,
     faults.suspected_node,
+    corruption.other_record,
+    clocks.wrong_timestamp,
     faults.host_fault,
     faults.failing_disk,
     faults.draining_node,

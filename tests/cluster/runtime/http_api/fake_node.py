@@ -98,6 +98,9 @@ class FakeNode:
         self.faults.append((kind, peers, direction, fraction, delay_ms))
         return ("in force",)
 
+    def describe_corrupt_record(self, _key: bytes) -> None:
+        return None
+
     def faults_for_all_peers(self) -> tuple[FaultKind, ...]:
         return ()
 

@@ -22,6 +22,9 @@ from cluster.observe.view.episodes.link_faults import LinkEpisode
 from cluster.observe.view.episodes.model import episode_id_of
 from cluster.observe.view.format import latency
 from cluster.protocol.messages import PingReq
+from cluster.values.fault_actions import parse_fault
+from cluster.values.fault_amounts import describe_amount
+from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
 from tests.system.truth.judges.picture_judge import RULES, Judge, are_names_of
 from tests.system.truth.runs.run import REPORT_US
@@ -39,6 +42,7 @@ from tui.explain.pictures import join_or_drain_picture, stage_picture
 from tui.explain.pictures.model import StagePicture
 from tui.explain.write_steps import Link, Step, shorter_forms
 from tui.scene import Scene
+from tui.screens.panels.cluster_picture.values import stored_value
 
 _SLACK_US: Final = 100 * MS
 """Time by which a packet can precede a stage, or follow it."""
@@ -51,6 +55,7 @@ _LATE_KINDS: Final = ("follows", "discarded", "value changed", "master data")
 """The kinds of work that can follow their stage's end, on a node that was running at that end."""
 _OPERATION_KINDS: Final = ("replicas", "request", "response", "no quorum", "fallback", "message", "unobserved", "read repair", "quorum", "sloppy quorum")  # fmt: skip
 _NODE: Final = re.compile(r"\bn\d+\b")
+_OFFSET: Final = re.compile(r"[+-]\d\w+")
 _NUMBER: Final = re.compile(r"(?<![\w,])\d+(?:,\d{3})*")
 
 
@@ -108,6 +113,7 @@ class PictureCheck:
     def _overview_faults(self, scene: Scene) -> Iterator[str]:
         """Judge the latest operation, and the caption that explains it together with the cards."""
         copies = followed_copies(scene)
+        yield from self._record_label_faults(scene)
         story = pictured_story(scene, copies)
         episode = leading_link_episode(scene, current_chapter(scene, 0))
         if story.caption is not None and episode is not None:
@@ -131,6 +137,31 @@ class PictureCheck:
             judge = Judge(self.wiretap, since if is_drawn else scene.now - REPORT_US, scene.now)
             yield from self._meaning_faults(caption, meaning, judge)
         yield from self._wording_faults(caption, ())
+
+    def _record_label_faults(self, scene: Scene) -> Iterator[str]:
+        """Compare the cards' labels of corrupt records and wrong timestamps with the disks."""
+        copies = followed_copies(scene)
+        judge = Judge(self.wiretap, scene.now - REPORT_US, scene.now)
+        for name, copy in copies.nodes.items():
+            if copy.last_known or copy.state == "unknown":
+                continue
+            card = stored_value(copy)
+            text = " ".join((card.placeholder, *card.notes))
+            history = [self.wiretap.key in keys for keys in judge.states(name, "corrupt keys")]
+            meanings: list[Meaning] = []
+            if "corrupt" in text:
+                meanings.append(Meaning("corrupt", (name,), code=copies.key))
+            elif history and all(history):
+                yield f"the card of {name} hides a corrupt record"
+            if "repaired" in text:
+                meanings.append(Meaning("record repaired", (name,), code=copies.key))
+            for offset in set(_OFFSET.findall(text)):
+                amount = parse_fault(f"clock {name} {offset}").amount
+                meanings.append(Meaning("wrong timestamp", count=amount, values=copy.values))
+            for meaning in meanings:
+                self.judged[f"card: {meaning.kind}"] += 1
+                if not RULES[meaning.kind](judge, meaning):
+                    yield f"false label {text!r} on {name}"
 
     def _link_faults(
         self, scene: Scene, episode: LinkEpisode, story: PicturedStory
@@ -285,6 +316,9 @@ class PictureCheck:
         for each in meanings:
             if each.kind == "round trip":
                 text = text.replace(latency(each.count), "")
+            if each.kind == "wrong timestamp" or (each.kind == "fault" and each.code in FAULTS):
+                row = FAULTS[each.code or "clock"]
+                text = text.replace(describe_amount(row, each.count), "") if each.count else text
             named.update(each.nodes, each.targets, [each.about])
             numbers.update(
                 (each.count, each.part), map(len, (each.nodes, each.targets, each.values))

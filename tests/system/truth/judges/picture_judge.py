@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise, permutations, product
 from typing import Any, Final
 
-from cluster.config import SECOND
+from cluster.client.demo_key.written_keys import AUDIT_PERIOD_US
+from cluster.config import MS, SECOND
 from cluster.protocol.messages import (
     KINDS,
     REPAIR_NUMBERS,
@@ -276,7 +277,8 @@ class Judge:
         if meaning.code == "cut":
             return self.every_pair(meaning, self.wiretap.world.network.is_cut)
         kinds = ("delay", "slow disk") if meaning.code == "slow" else (meaning.code,)
-        subjects = {each.subject for each in self.wiretap.faults if each.kind in kinds}
+        faults = [each for each in self.wiretap.faults if each.kind in kinds]
+        subjects = {each.subject for each in faults if meaning.count * MS in (0, each.amount)}
         return bool(subjects) and subjects.issuperset(meaning.nodes)
 
     def drain(self, meaning: Meaning) -> bool:
@@ -414,6 +416,29 @@ class Judge:
         counts = {len(each.versions.siblings) for each in writes if each.key in keys}
         counts.update(map(len, self.states(name, "values")))
         return meaning.count > 1 and meaning.count in counts
+
+    def corrupt(self, meaning: Meaning) -> bool:
+        """A key that isn't followed is read only once per audit."""
+        key = meaning.code.encode()
+        since = self.since - (0 if key == self.wiretap.key else AUDIT_PERIOD_US)
+        judge = Judge(self.wiretap, since, self.until)
+        return judge.every_node(meaning, "corrupt keys", lambda keys: key in keys)
+
+    def record_repaired(self, meaning: Meaning) -> bool:
+        (name,), key = meaning.nodes, meaning.code.encode()
+        rewrites = [
+            each for each in self.wiretap.rewrites if (each.target, each.key) == (name, key)
+        ]
+        is_intact = self.every_node(meaning, "corrupt keys", lambda keys: key not in keys)
+        return is_intact and bool(rewrites) and meaning.about in ("", rewrites[-1].source)
+
+    def wrong_timestamp(self, meaning: Meaning) -> bool:
+        return bool(meaning.count) and any(
+            are_names_of(meaning.values, [value])
+            and meaning.nodes in ((), (writer,))
+            and abs(lead_us - meaning.count * MS) < SECOND
+            for value, (writer, lead_us) in self.wiretap.stamps.items()
+        )
 
     def receiving(self, meaning: Meaning) -> bool:
         return self.every_node(meaning, "receiving", bool)
@@ -611,6 +636,9 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "lacks": Judge.lacks,
     "concurrent": Judge.concurrent,
     "siblings": Judge.siblings,
+    "corrupt": Judge.corrupt,
+    "record repaired": Judge.record_repaired,
+    "wrong timestamp": Judge.wrong_timestamp,
     "replicas": Judge.replicas,
     "receiving": Judge.receiving,
     "replicas copied": Judge.replicas_copied,

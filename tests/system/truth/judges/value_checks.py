@@ -86,6 +86,11 @@ def drawn_values(run: ScenarioRun, seen: Observation) -> Faults:
     for frame in (seen.overview, seen.narrow_overview):
         for name, (text, *notes) in drawn_cards(frame, set(run.world.hosts)):
             run.cards_checked += 1
+            corrupt = [name in truth.corrupt for truth in run.last()]
+            if (text == "corrupt") not in corrupt:
+                yield f"the record of {name} is corrupt: {corrupt[-1]}, but its card says {text!r}"
+            if text == "corrupt":
+                continue
             if not any(_shows(text, _values(each.get(name))) for each in history):
                 yield f"the disk of {name} has {_values(disks.get(name))}, but its card says {text!r}"
             if name not in disks or any(each != disks for each in history):

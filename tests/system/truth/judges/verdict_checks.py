@@ -49,6 +49,7 @@ _CAUSES: Final = {
     "partition": "cannot reach|cut off|split",
     "loss": "[Pp]ackets",
     "delay": "{0} is slow|packets of {0}",
+    "clock": "{0}'s clock is off",
 }
 """The words that name each kind of fault, as patterns for the fault's node."""
 
@@ -81,6 +82,9 @@ def cause(run: ScenarioRun, seen: Observation) -> Faults:
     named = re.search(_CAUSES[fault.kind].format(fault.subject), seen.verdict)
     if named is None:
         yield f"the verdict doesn't name the {fault.kind} of {fault.subject}: {seen.verdict}"
+    elif fault.kind == "clock":
+        if "HEALTHY" not in seen.verdict:
+            yield f"a wrong clock fails no request, but the verdict is: {seen.verdict}"
     elif not _EFFECT.search(seen.verdict, named.end()):
         yield f"no effect on clients follows the cause: {seen.verdict}"
 

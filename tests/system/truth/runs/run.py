@@ -60,6 +60,8 @@ class Truth(NamedTuple):
     """The record of the followed key on each disk that has one."""
     has_weak_links: bool
     """Whether a one-way cut, a delay or more than light loss can divide nodes whose links aren't cut."""
+    corrupt: frozenset[NodeId]
+    """The nodes whose record of the followed key is corrupt."""
 
 
 def setup_of(seed: int) -> Setup:
@@ -142,7 +144,14 @@ class Run:
             has_faults,
             self._followed(),
             self._has_weak_links(),
+            self._corrupt(),
         )
+
+    def _corrupt(self) -> frozenset[NodeId]:
+        key = self.simulation.copies.key.encode()
+        partition = partition_of(key, self.world.config.ring.partitions)
+        hosts = self.world.hosts.values()
+        return frozenset(h.name for h in hosts if h.disk.has_corrupt_record(partition, key))
 
     def _has_weak_links(self) -> bool:
         for fault in self.active_faults():

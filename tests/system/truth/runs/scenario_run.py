@@ -25,7 +25,7 @@ from cluster.values.members import ALIVE, SUSPECT, NodeId
 from tests.system.truth.data import Requests, marker_holders
 from tests.system.truth.outputs import banner_of
 from tests.system.truth.runs.run import FORMED_US, Run
-from tests.system.truth.runs.scenarios import Scenario
+from tests.system.truth.runs.scenarios import Scenario, parse_step
 from tui.draw.frame import Frame
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
@@ -116,7 +116,7 @@ class ScenarioRun(Run):
             yield Observation(self).scene
 
     def _apply_command(self, command: str) -> None:
-        action = parse_fault(command)
+        action = parse_step(command, self.world)
         try:
             self.simulation.apply_action(toggle_if_repeated(action))
         except FaultRefusedError:

@@ -5,8 +5,11 @@ from __future__ import annotations
 from random import Random
 from typing import Final, NamedTuple, get_args
 
+from cluster.client.demo_key.writer import KEY
 from cluster.config import ArchitectureName
-from cluster.values.fault_actions import FaultAction
+from cluster.protocol.store.ring import partition_of
+from cluster.sim.simulator import World
+from cluster.values.fault_actions import FaultAction, parse_fault
 
 ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
 CAN_DRAIN: Final = ("primary", "masterless")
@@ -26,6 +29,17 @@ _REPAIRS: Final = {
 
 Step = str | int
 """A fault command, or a number of seconds to wait."""
+HOLDER: Final = "holder"
+"""Stands in a command for the first node that has an intact record of the demo's key."""
+
+
+def parse_step(command: str, world: World) -> FaultAction:
+    if HOLDER in command.split():
+        key = KEY.encode()
+        partition = partition_of(key, world.config.ring.partitions)
+        holders = (name for name, host in world.hosts.items() if host.disk.record(partition, key))
+        command = command.replace(HOLDER, next(holders))
+    return parse_fault(command)
 
 
 class Scenario(NamedTuple):
@@ -117,7 +131,7 @@ def draw_wipes(seed: int) -> Scenario:
     )
 
 
-COMMANDS: Final[dict[str, tuple[Step, ...]]] = {
+_PAIRED_COMMANDS: Final[dict[str, tuple[Step, ...]]] = {
     "kill": ("kill {a}", 5, "start {a}", 4),
     "stop": ("stop {a}", 5, "start {a}", 4),
     "wipe": ("wipe {a}", 5, "start {a}", 4),
@@ -133,6 +147,11 @@ COMMANDS: Final[dict[str, tuple[Step, ...]]] = {
     "lose": ("lose 20%", 4, "lose nothing", 4),
     "slow": ("slow {a} 200ms", 4, "slow {a} nothing", 4),
 }
+"""The commands of `draw_commands`. Another entry would change the scenario of every seed."""
+COMMANDS: Final[dict[str, tuple[Step, ...]]] = _PAIRED_COMMANDS | {
+    "corrupt": (f"corrupt {HOLDER} cart", 9),
+    "clock": (f"clock {HOLDER} +1h", 7, f"clock {HOLDER} -1h", 7, f"clock {HOLDER} nothing", 7),
+}
 """Every fault command, with the command that ends it. `spare` is never the first master."""
 
 
@@ -143,9 +162,9 @@ def command_scenario(name: str, seed: int) -> Scenario:
 
 
 def draw_commands(seed: int) -> Scenario:
-    """Return a scenario in which one entry of `COMMANDS` happens during another."""
+    """Return a scenario in which one fault command happens during another."""
     rng = Random(seed)
-    outer, inner = rng.sample(sorted(COMMANDS), 2)
+    outer, inner = rng.sample(sorted(_PAIRED_COMMANDS), 2)
     first, wait, *repair = COMMANDS[outer]
     # Only the first command of `inner` runs, because its repair could also end the outer fault.
     second, second_wait = COMMANDS[inner][:2]

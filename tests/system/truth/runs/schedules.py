@@ -15,9 +15,15 @@ from typing import Final, NamedTuple
 from cluster.config import MS, SECOND
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
-from cluster.values.fault_actions import FaultAction, parse_fault, toggle_if_repeated
+from cluster.values.fault_actions import FaultAction, toggle_if_repeated
 from tests.system.truth.runs.delivery import StreamedCluster
-from tests.system.truth.runs.scenarios import Scenario, Step, draw_commands, draw_scenario
+from tests.system.truth.runs.scenarios import (
+    Scenario,
+    Step,
+    draw_commands,
+    draw_scenario,
+    parse_step,
+)
 from tui.scene import Scene
 
 NODES_MAX: Final = 9
@@ -96,7 +102,7 @@ class ScheduleRun(StreamedCluster):
             self.send(ObserveKey(self.schedule.key))
         for step in (1, *self.schedule.scenario.steps):
             if isinstance(step, str):
-                action = parse_fault(step)
+                action = parse_step(step, self.world)
                 if not self.schedule.scenario.refuses(action) and not self._splits_off_no_process(
                     action
                 ):

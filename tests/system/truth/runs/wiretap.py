@@ -14,13 +14,13 @@ from typing import Any, NamedTuple
 from cluster.facts.node import MessageReceived, MessageSent
 from cluster.protocol.inputs import PacketReceived
 from cluster.protocol.messages import Compound, GetRequest, PushPull, ReplicaValue, ReplicaWrite
-from cluster.protocol.records.versions import Versions
+from cluster.protocol.records.versions import Versions, node_of_actor
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.faults import TimedFault
 from cluster.sim.hosts import Host
 from cluster.sim.interactive.commands import SimCommand
 from cluster.sim.interactive.session import InteractiveSim
-from cluster.values.members import NodeId
+from cluster.values.members import NOBODY, NodeId
 from tests.system.truth.runs.schedules import ScheduleRun
 
 
@@ -38,6 +38,15 @@ class Gain(NamedTuple):
     target: NodeId
     values: tuple[str, ...]
     bodies: tuple
+
+
+class Rewrite(NamedTuple):
+    """An input that replaced a corrupt record. `source` is empty if the input was no packet."""
+
+    at: int
+    source: NodeId
+    target: NodeId
+    key: bytes
 
 
 @dataclass
@@ -74,6 +83,9 @@ class Wiretap:
         """The times at which a reply changed the coordinator's own record of a key that it read."""
         self.values: set[str] = set()
         """Every value that the followed key has had on any disk."""
+        self.stamps: dict[str, tuple[NodeId, int]] = {}
+        """For each value, its writer and the lead of its timestamp when it first reached a disk."""
+        self.rewrites: list[Rewrite] = []
         self._changes: dict[tuple[NodeId, str], list[tuple[int, Any]]] = defaultdict(list)
         self._send, self._ask = world._send, world.ask
         world._send, world.ask = self._on_send, self._on_ask
@@ -109,6 +121,22 @@ class Wiretap:
         self._send(host, effect)
 
     def _on_input(self, host: Host, event, *arguments, **options) -> None:
+        unreadable = self._unreadable_keys(host)
+        self._note_gains(host, event, *arguments, **options)
+        source = event.packet.sender if isinstance(event, PacketReceived) else NOBODY
+        for key in unreadable - self._unreadable_keys(host):
+            self.rewrites.append(Rewrite(self.world.now, source, host.name, key))
+
+    def _unreadable_keys(self, host: Host) -> set[bytes]:
+        """Return the keys with a corrupt record that no pending write replaces."""
+        disk = host.disk
+        return {
+            key
+            for partition, key in disk.corrupt_partition_key_pairs()
+            if disk._visible.records[partition].get(key) is disk.durable.records[partition][key]
+        }
+
+    def _note_gains(self, host: Host, event, *arguments, **options) -> None:
         """Compare the receiver's records before and after a packet."""
         if not isinstance(event, PacketReceived):
             self._deliver_input(host, event, *arguments, **options)
@@ -195,10 +223,15 @@ class Wiretap:
         record = host.disk.record(partition, self.key)
         values = values_of(record.versions if record else None)
         self.values.update(values)
+        for each in record.versions.siblings if record else ():
+            value = (each.value or b"").decode(errors="replace")
+            stamp = NodeId(node_of_actor(each.actor)), each.written_at - self.world.now
+            self.stamps.setdefault(value, stamp)
         return values
 
     def _state_of(self, host: Host) -> Iterator[tuple[str, Any]]:
         yield "values", self._values_on(host)
+        yield "corrupt keys", {key for _, key in host.disk.corrupt_partition_key_pairs()}
         yield "disk", host.disk  # A wipe replaces it.
         yield "running", host.node is not None and not host.paused
         is_cut, name = self.world.network.is_cut, host.name

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.observe.details.key_copies import NO_COPIES, CopyState, KeyCopies, NodeCopy
+from cluster.observe.details.key_copies import (
+    NO_COPIES,
+    CopyState,
+    KeyCopies,
+    NodeCopy,
+    offset_text,
+)
 from cluster.observe.state.data.placement import PartitionLocation
 from tui.draw.node_box import StoredValue, ValueKind
 from tui.explain.followed import followed_copies
@@ -18,10 +24,15 @@ _KINDS: Final[dict[CopyState, ValueKind]] = {
     "siblings": "siblings",
     "missing": "missing",
     "wiped": "missing",
+    "corrupt": "missing",
     "none": "none",
     "unknown": "none",
 }
-_PLACEHOLDERS: Final[dict[CopyState, str]] = {"missing": "no value", "wiped": "empty"}
+_PLACEHOLDERS: Final[dict[CopyState, str]] = {
+    "missing": "no value",
+    "wiped": "empty",
+    "corrupt": "corrupt",
+}
 
 
 def pictured_copies(scene: Scene, location: PartitionLocation | None) -> KeyCopies:
@@ -49,24 +60,16 @@ def stored_value(copy: NodeCopy) -> StoredValue:
         kind = "concurrent"
     if copy.state == "missing":
         notes = ("replica",)
+    elif copy.state == "corrupt":
+        notes = ("bad checksum", "checksum")
     elif copy.is_unconfirmed:
         kind, notes = "unconfirmed", (copy.label, "unacked")
     elif kind == "outdated" and not (copy.is_replica or copy.last_known):
         notes = ("old hint", copy.label)
     elif copy.values and kind != "outdated":
-        if copy.is_last_saved:
-            notes += ("saved",)
-        elif copy.last_known:
-            notes += ("on disk",)
-        elif copy.hints_for and not copy.is_replica:
+        notes += _shorter_notes(copy)
+        if copy.hints_for and not (copy.is_replica or copy.is_last_saved or copy.last_known):
             kind = "hint"
-            notes += (f"hint {' '.join(copy.hints_for)}", "hint")
-        elif copy.dropped:
-            notes += ("lost a write", "lost one")
-        elif copy.caught_up:
-            notes += ("arrived",)
-        elif not copy.is_replica:
-            notes += ("leftover", "spare")
     return StoredValue(
         kind=kind,
         values=copy.values,
@@ -75,3 +78,25 @@ def stored_value(copy: NodeCopy) -> StoredValue:
         note_role=copy.tone,
         placeholder=_PLACEHOLDERS.get(copy.state, ""),
     )
+
+
+def _shorter_notes(copy: NodeCopy) -> tuple[str, ...]:
+    """Return the variants of a stored value's label for a narrow card."""
+    if copy.is_last_saved:
+        return ("saved",)
+    if copy.last_known:
+        return ("on disk",)
+    if copy.hints_for and not copy.is_replica:
+        return f"hint {' '.join(copy.hints_for)}", "hint"
+    if copy.dropped:
+        return "lost a write", "lost one"
+    if copy.is_repaired:
+        return ("fixed",)
+    if copy.caught_up:
+        return ("arrived",)
+    if not copy.is_replica:
+        return "leftover", "spare"
+    if copy.clock_offset_us:
+        offset = offset_text(copy.clock_offset_us)
+        return f"time {offset}", offset
+    return ()

@@ -23,6 +23,8 @@ from cluster.observe.wording.commands import (
     own_command,
 )
 from cluster.observe.wording.event_log import clock_skew_text
+from cluster.values.fault_amounts import describe_amount
+from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding
 
@@ -114,6 +116,12 @@ def check_clocks(assessment: Assessment) -> Iterator[Finding]:
         if clock_skew_or_zero_us(offset, median):
             text = clock_skew_text(f"{name}'s", offset - median).text
             yield info_finding("clock-skew", text, subcode="node", nodes=[name])
+    # An injected offset changes only the timestamps of writes, so it can't be measured.
+    for fault in assessment.view.casebook.lives.host_faults:
+        row = FAULTS[fault.kind]
+        if row.effect == "clock" and fault.subject in offsets:
+            text = f"{fault.subject}'s clock is off by {describe_amount(row, fault.amount)}"
+            yield info_finding("clock-skew", text, subcode="injected", nodes=[fault.subject])
 
 
 def drain_advice(case: Case) -> Iterator[AdviceStep]:
@@ -175,5 +183,13 @@ RULES: Final = (
             "local": "The clock of the computer that runs the command differs.",
             "node": "The clock of the listed node differs.",
         },
+    ),
+    Rule(
+        "clock-skew/injected",
+        check_clocks,
+        "info",
+        "The `clock` command of a demo or a simulation has offset the timestamps of the listed node.",
+        shown="always",
+        dashboard="news",
     ),
 )

@@ -92,6 +92,25 @@ def check_own_writes(assessment: Assessment) -> Iterator[Finding]:
     )
 
 
+def check_corrupt_key(assessment: Assessment) -> Iterator[Finding]:
+    """Report the followed key if every node has been read, and all of its records are corrupt."""
+    followed = assessment.view.followed
+    records = [copy.held for copy in followed.copies.values() if copy.held is not None]
+    if not any(each.corrupt for each in records) or any(each.siblings for each in records):
+        return
+    is_reported = any(write.key == followed.key for write in assessment.lost_own_writes)
+    if is_reported or assessment.view.nodes.keys() - {each.node for each in records}:
+        return
+    key = truncate_label(escape_key(followed.key))
+    yield diagnosed_finding(
+        "data-lost",
+        f"The key {key} is lost",
+        "every record of it is corrupt",
+        subcode="corrupt-key",
+        next_step=f"write {key} again",
+    )
+
+
 def check_new_disks(assessment: Assessment) -> Iterator[Finding]:
     names = assessment.wiped
     if not names:
@@ -486,6 +505,15 @@ RULES: Final = (
         explains=Symptom.ALL_WELL | Symptom.RECOVERED,
         state="DATA LOSS",
         needs_reports=False,
+    ),
+    Rule(
+        "data-lost/corrupt-key",
+        check_corrupt_key,
+        "critical",
+        "Every record of the key that a dashboard follows is corrupt.",
+        explains=Symptom.ALL_WELL | Symptom.RECOVERED,
+        replaces=("replicas-reduced/corrupt-record",),
+        state="DATA LOSS",
     ),
     Rule(
         "data-lost/new-cluster",

@@ -32,6 +32,18 @@ from cluster.values.snapshot import RingTable
 _NUMBER_WORDS: Final = {2: "two", 3: "three", 4: "four", 5: "five"}
 
 
+def check_damaged_records(assessment: Assessment) -> Iterator[Finding]:
+    """Report the corrupt records that the observer knows, even if their nodes haven't noticed them."""
+    names = sorted_nodes(
+        each.node
+        for each in assessment.view.damaged_records
+        if not each.repaired_at and each.node in assessment.membership.observers
+    )
+    if names:
+        text = with_verb(names, "has a corrupt record", "have corrupt records")
+        yield info_finding("replicas-reduced", text, subcode="corrupt-record", nodes=names)
+
+
 def check_replicas(assessment: Assessment) -> list[Finding]:
     view, ring = assessment.view, assessment.ring
     if ring is None:
@@ -266,6 +278,18 @@ RULES: Final = (
             "none-left": "Some partitions have no reachable replica.",
             "only-copy-lost": "A worker of a `primary` cluster is down, and no other node has its keys.",
         },
+    ),
+    Rule(
+        "replicas-reduced/corrupt-record",
+        check_damaged_records,
+        "info",
+        "The listed nodes have a corrupt record that isn't repaired yet. A dashboard knows this only "
+        "for its followed key and for its own `corrupt` commands.",
+        explains=Symptom.REPLICA_COUNT | Symptom.ALL_WELL,
+        replaces=("replicas-available",),
+        state="DEGRADED",
+        shown="always",
+        allows_service=True,
     ),
     _count(
         "replicas-reduced/divided",
