@@ -50,6 +50,11 @@ TERMS: Final = (
          "During a network split, a system can stay available or stay linearizable, but not both.",
          "The masterless architecture stays available. The majority architecture stays linearizable.",
          ("network split", "availability", "linearizability"), "compare", "concepts/architectures"),
+    Term("checksum", ("corrupt", "corruption", "bit rot"),
+         "A number that is computed from data and stored with it. If the two no longer match, the data is corrupt.",
+         "A node checks a record whenever it reads that record from disk. After a failed check, it fetches "
+         "the record from another replica.",
+         ("replica", "durability"), "overview", "reference/faults"),
     Term("consensus", ("Raft", "Paxos", "majority", "election", "leader election", "term"),
          "A protocol by which a majority of nodes agrees on one master and one order of writes. Each election "
          "starts a new term, which has at most one master.",
@@ -263,6 +268,11 @@ TERMS: Final = (
          "it dead, and spreads changes by gossip.",
          "Each node sends the same number of probes, however large the cluster is.",
          ("probe", "suspect", "gossip", "Lifeguard"), "members", "concepts/membership"),
+    Term("timestamp", ("wrong clock",),
+         "The time of a write, according to the clock of one machine. Clocks differ, so it can't order writes safely.",
+         "The node that gives a write its version also stamps it. Version vectors order plain values, "
+         "so a wrong clock loses none.",
+         ("version vector",), "overview", "reference/faults"),
     Term("tombstone", ("delete",),
          "A marker that records a deletion, so that an outdated replica cannot bring the key back.",
          "", ("anti-entropy", "version vector"), "key", "concepts/replication"),
