@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.observe.details.key_copies import TEMPORARY, KeyCopies
+from cluster.observe.details.key_copies import KeyCopies
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.liveness import has_exited
 from cluster.observe.view.format import capitalized, joined, singular_or_plural
@@ -131,6 +131,6 @@ def walk_status(scene: Scene, stop: WalkStop, status: PageStatus) -> PageStatus:
 
 def _temporary_copies_text(copies: KeyCopies) -> str:
     """Explain the note on the nodes that still store the key, although they aren't its replicas."""
-    if not any(copy.label == TEMPORARY for copy in copies.nodes.values()):
+    if not any(copy.is_temporary for copy in copies.nodes.values()):
         return ""
     return "A temporary copy is on a node that isn't a replica, and will be deleted."

@@ -96,7 +96,7 @@ def focus_scene(scene: Scene, focus: Focus) -> Scene:
 
 def focus_copy(copy: NodeCopy, scene: Scene) -> NodeCopy:
     """Return a copy that isn't called a replica if the cluster stores each key on a single worker."""
-    is_ordinary = copy.state in ("current", "none") and copy.tone == "muted" and not copy.last_known
+    is_ordinary = copy.state in ("current", "none") and copy.is_ordinary and not copy.last_known
     if is_ordinary and architecture_of(scene.view) == "primary":
         return replace(copy, label="")
     return copy

@@ -69,14 +69,14 @@ ARRIVAL_US: Final = 4 * SECOND
 """Time for which a node is marked after it has received a write that it had missed."""
 REPAIR_US: Final = 6 * SECOND
 """Time for which the repair of a corrupt record is shown."""
-TEMPORARY: Final = "temporary"
+_TEMPORARY: Final = "temporary"
 _STATE_LABELS: Final[dict[CopyState, tuple[str, Tone]]] = {
     "unknown": ("unknown", "muted"),
     "wiped": ("wiped", "bad"),
     "corrupt": ("corrupt", "bad"),
     "missing": ("no value", "bad"),
     "outdated": ("outdated", "bad"),
-    "leftover": (TEMPORARY, "muted"),
+    "leftover": (_TEMPORARY, "muted"),
 }
 
 
@@ -128,6 +128,18 @@ class NodeCopy(Struct, frozen=True):
     def is_newest(self) -> bool:
         """Whether no confirmed write has replaced the copy."""
         return self.state in ("current", "siblings", "conflicting")
+
+    @property
+    def is_ordinary(self) -> bool:
+        """Whether there is nothing to say about the copy, except whether its node is a replica."""
+        return _remark_and_tone(self) is None
+
+    @property
+    def is_temporary(self) -> bool:
+        """Whether the most notable thing about the copy is that its node isn't a replica."""
+        if self.state == "leftover":
+            return True
+        return self.is_ordinary and self.state != "none" and not self.is_replica
 
     @property
     def is_saved(self) -> bool:
@@ -365,15 +377,22 @@ def _values_among(held: ReplicaJson, versions: set[VersionId | None]) -> tuple[s
 
 
 def _with_label(copy: NodeCopy) -> NodeCopy:
-    label, tone = _label_and_tone(copy)
+    label, tone = _remark_and_tone(copy) or (_place_label(copy), "muted")
     return replace(copy, label=label, tone=tone)
 
 
-def _label_and_tone(copy: NodeCopy) -> tuple[str, Tone]:
+def _place_label(copy: NodeCopy) -> str:
+    if copy.is_replica:
+        return "replica"
+    return "" if copy.state == "none" else _TEMPORARY
+
+
+def _remark_and_tone(copy: NodeCopy) -> tuple[str, Tone] | None:
+    """Return the most notable thing about a copy, or None if it is an ordinary one."""
     if copy.state in _STATE_LABELS:
         return _STATE_LABELS[copy.state]
     if copy.state == "none":
-        return ("replica" if copy.is_replica else ""), "muted"
+        return None
     if copy.is_unconfirmed:
         return "unconfirmed", "warn"
     if copy.is_last_saved:
@@ -392,7 +411,7 @@ def _label_and_tone(copy: NodeCopy) -> tuple[str, Tone]:
         return "caught up", "good"
     if copy.clock_offset_us and copy.is_replica:
         return f"stamped {offset_text(copy.clock_offset_us)}", "warn"
-    return ("replica" if copy.is_replica else TEMPORARY), "muted"
+    return None
 
 
 # --- The caption ---------------------------------------------------------------------------------

@@ -11,7 +11,6 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import StageName
 from cluster.lab.options import DemoOptions
-from cluster.observe.details.key_copies import TEMPORARY
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.recording.stage_moments import walked_stages
 from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
@@ -195,7 +194,7 @@ class TourText:
         if has_new_values:
             self._values = values
             self._say(*picture.values)
-            if any(each.label == TEMPORARY for each in copies):
+            if any(each.is_temporary for each in copies):
                 self._say(_TEMPORARY_RULE)
 
     def _sentences(self, caption: Caption, stage: StageName | None) -> list[str]:
