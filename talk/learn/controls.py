@@ -12,8 +12,6 @@ from cluster.values.fault_actions import FaultAction
 from talk.deck.model import Act
 
 _NODE_KEYS: Final = {"kill": "k", "start": "s", "pause": "p", "resume": "p", "isolate": "i"}
-_REPAIRS: Final = ("start", "resume", "heal")
-"""The actions that the undo shortcut performs too."""
 
 
 class KeyOrCommand(NamedTuple):
@@ -63,8 +61,8 @@ def matches_fault(action: Act, fault: FaultAction, members: Collection[str]) -> 
         return False
     targets = set(expected.nodes)
     match fault.order, expected.order:
-        case "undo", order:
-            return order in _REPAIRS
+        case "undo", _:
+            return expected.is_repair
         case "pause", "resume":
             return fault.nodes == expected.nodes
         case "split", "split":  # Either side describes the same split.

@@ -35,7 +35,7 @@ def incident_state_label(incident: Incident, states: NodeStates = NO_STATES) -> 
     if incident.fault == "stop":
         return STOPPED
     begun = [s for s in incident.stages if s.began and s.name in _STAGE_LABELS]
-    return _STAGE_LABELS[begun[-1].name] if begun else "silent"
+    return _STAGE_LABELS[begun[-1].name] if begun else _STAGE_LABELS["silent"]
 
 
 def _state_start_us(incident: Incident) -> int:
@@ -49,7 +49,9 @@ def _state_start_us(incident: Incident) -> int:
     start_times = [
         s.began for s in incident.stages if s.began and _STAGE_LABELS.get(s.name) == state
     ]
-    return incident.began if state == "silent" else min(start_times, default=incident.began)
+    if state == _STAGE_LABELS["silent"]:
+        return incident.began
+    return min(start_times, default=incident.began)
 
 
 def outage_and_recovery_us(incidents: Sequence[Incident]) -> tuple[int, int]:
