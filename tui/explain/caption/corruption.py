@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.config import SECOND
 from cluster.observe.details.key_copies import recent_repairs
 from cluster.observe.details.short_values import shortened
 from cluster.observe.health.statements import sorted_nodes
@@ -24,6 +25,8 @@ from tui.explain.caption.moment import (
 from tui.explain.meaning import Meaning
 
 _TERM: Final = "checksum"
+_USUAL_REPAIR_US: Final = 2 * SECOND
+"""Time after a failed checksum within which the repair is normally made and observed."""
 _CARRIERS: Final[dict[ArrivalKind, str]] = {
     "hint": "A hint",
     "transfer": "A transfer",
@@ -74,9 +77,18 @@ def _latest_record(moment: Moment, *, of_followed_key: bool) -> Caption | None:
     if latest.repaired_at:
         return _repaired(moment, latest)
     corrupt = [each for each in records if each.key == latest.key and not each.repaired_at]
-    if found := [each for each in corrupt if each.found_at]:
+    if found := [each for each in corrupt if _has_lasting_failure(moment, each)]:
         return _found(moment, found)
-    return _unnoticed(moment, corrupt)
+    return _damaged(moment, corrupt)
+
+
+def _has_lasting_failure(moment: Moment, record: DamagedRecord) -> bool:
+    """Return whether a checksum has failed, and the repair isn't about to follow as usual."""
+    if not record.found_at:
+        return False
+    lacks_master = not (moment.is_masterless or moment.assessment.masters)
+    is_blocked = lacks_master or bool(moment.view.nodes[record.node].blocked_keys)
+    return is_blocked or moment.assessment.now - record.found_at > _USUAL_REPAIR_US
 
 
 def _key_of(record: DamagedRecord) -> str:
@@ -97,17 +109,15 @@ def _draws_read_without(moment: Moment, corruption: Meaning) -> bool:
     return is_avoided and is_about_key(drawn, corruption.code)
 
 
-def _unnoticed(moment: Moment, records: list[DamagedRecord]) -> Caption:
+def _damaged(moment: Moment, records: list[DamagedRecord]) -> Caption:
     corruption = _corruption_of(records)
     first = f"{_key_of(records[0])} is corrupt on {names(corruption.nodes)}"
     second = "The checksum fails once a request reaches it."
-    if _draws_read_without(moment, corruption):
+    if not any(each.found_at for each in records) and _draws_read_without(moment, corruption):
         second = "Other replicas answered, so no checksum failed."
     intact = with_same_values([c for c in moment.newest if c.is_replica and not c.last_known])
     if records[0].key != moment.copies.key or not intact:
-        return caption(_TERM, "warn", (f"{first}, but no node knows it yet.", second)).stating(
-            corruption
-        )
+        return caption(_TERM, "warn", (f"{first}.", second)).stating(corruption)
     stored = stored_on(intact)
     first = f"{first}, but intact on {names(stored.nodes)}."
     return caption(_TERM, "warn", (first, second)).stating(corruption, stored)
