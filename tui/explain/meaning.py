@@ -12,6 +12,8 @@ MarkKind = Literal[
     "response",  # The client got the outcome `code`. It is empty if the client has no response.
     "message",  # The source sent the target a message of the kind `code`, with `values`. A hint is for `about`.
     "copy",  # The node stored or read a copy, which the coordinator counted as number `count`.
+    "rejected commit",  # The node's disk rejected the write. The target got that response.
+    "late commit",  # The node's slow disk stored the write after the client had its result.
     "fallback",  # The node keeps the write as a hint for `about`.
     "quorum",  # The operation succeeded with the `count` copies on `nodes`.
     "sloppy quorum",  # Likewise, but one of those nodes isn't a replica.

@@ -33,6 +33,8 @@ _WEIGHTS: Final[dict[RowKind, Weight]] = {
     "hint": "notable",
     "read repair": "notable",
     "unknown outcome": "notable",
+    "rejected commit": "notable",
+    "late commit": "notable",
 }
 _DECISIONS: Final[dict[RowKind, MarkKind]] = {"quorum": "quorum", "sloppy quorum": "sloppy quorum"}
 _COPIES: Final[tuple[MarkKind, ...]] = ("copy", "message", "outdated reply")
@@ -150,6 +152,8 @@ def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning | Non
     payload = row.fact.payload
     if row.is_outdated:
         return Meaning("outdated reply", count=row.copy_number)
+    if row.kind == "rejected commit" or row.kind == "late commit":
+        return Meaning(row.kind)
     if not row.is_arrow and (row.copy_number or isinstance(payload, CopyStored)):
         return Meaning("copy", count=row.copy_number)
     match payload:

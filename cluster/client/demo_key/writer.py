@@ -64,7 +64,7 @@ PAUSE_MAX_US: Final = 20 * SECOND
 """Longest time without a write, however often nodes fail and recover."""
 ORDERED_PAUSE_MAX_US: Final = 60 * SECOND
 """Time after which an ordered pause ends, because a link or a rewind can omit the order to resume."""
-_NODE_FAULTS: Final = ("kill", "stop", "wipe", "pause", "isolate", "leave", "drain", "clock")
+_NODE_FAULTS: Final = ("kill", "stop", "wipe", "pause", "isolate", "leave", "drain")
 
 Copies = Mapping[NodeId, ReplicaJson]
 """What each responding node stores for a key."""
@@ -136,6 +136,8 @@ class DemoKeyWriter:
         self._ordered_write: WriterOrder | None = None
         self._stamping_nodes: Sequence[NodeId] = ()
         """The node whose clock the next write is to show. A replica stamps the writes that it receives."""
+        self._follows_host_fault = False
+        """Whether a disk or a clock has been given a fault since the latest repair."""
         self._awaits_agreement = False
         self._early_writes = 0
         """Number of sides that haven't been written since the latest failure."""
@@ -178,6 +180,8 @@ class DemoKeyWriter:
     def expect_fault(self, fault: FaultAction, now: TimeUs) -> None:
         """Let the next write enter at a replica, even if the fault leaves all nodes connected."""
         self._needs_replica = True
+        if _is_host_fault(fault) or fault.is_repair:
+            self._follows_host_fault = not fault.is_repair
         self._stamping_nodes = fault.nodes if fault.row.effect == "clock" else ()
         if fault.key == self.key:  # The next write repairs the record, which must be seen first.
             self._due_at = max(self._due_at, now + PERIOD_US)
@@ -266,7 +270,9 @@ class DemoKeyWriter:
         """
         is_whole = len(self._sides) == 1 and len(copies) == member_count
         can_switch = self.key == self._first_key and not self.is_stopped and is_whole
-        if not can_switch or fault.order not in (*_NODE_FAULTS, "split"):
+        if not can_switch or self._follows_host_fault:
+            return False
+        if not _is_host_fault(fault) and fault.order not in (*_NODE_FAULTS, "split"):
             return False
         return set(fault.nodes) < set(copies) and not _is_affected(copies, fault)
 
@@ -322,6 +328,10 @@ def _replicas_agree(copies: Copies, side: Sequence[NodeId]) -> bool:
     """Return whether every node of a side that stores the key, or should, has the same versions."""
     contexts = [copies[name].context for name in side if copies[name].owner or copies[name].context]
     return all(context == contexts[0] for context in contexts)
+
+
+def _is_host_fault(fault: FaultAction) -> bool:
+    return fault.row.affects_host and not fault.is_repair
 
 
 def _is_affected(copies: Copies, fault: FaultAction) -> bool:

@@ -9,7 +9,7 @@ arrows are placed at their departure. Times come from each node's own clock and 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from msgspec import Struct
@@ -31,6 +31,12 @@ from cluster.facts.node import (
 )
 from cluster.observe.state.system import engine_info
 from cluster.observe.stories.copy_rows import CopyRows
+from cluster.observe.stories.disk_rows import (
+    REPLICATION,
+    disk_faults_during,
+    rejecting_nodes,
+    with_disk_faults,
+)
 from cluster.observe.stories.message_terms import labels_for_message_kind
 from cluster.observe.stories.message_wording import (
     NO_VALUES,
@@ -62,13 +68,13 @@ from cluster.observe.view.key_operation import KeyOperation, describe_missed_wri
 from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.message_rates import message_family_of
 from cluster.observe.view.model import ClusterView
+from cluster.values.faults import Fault
 from cluster.values.key_names import key_label
 from cluster.values.members import Claim, MemberState, NodeId
 
 CLIENT: Final = NodeId("")
 """The lane of the client. No node has this name."""
 
-_REPLICATION: Final = ("replicawrite", "accept")
 FAMILY_ROLES: Final = {"probe": "gossip", "gossip": "gossip", "data": "accent", "repair": "muted"}
 
 
@@ -92,17 +98,24 @@ _DIAGRAMS: Final = IdentityCache[SequenceDiagram](32)
 def sequence_diagram_of(
     trace: CausalTrace, view: ClusterView, values: KnownValues = NO_VALUES
 ) -> SequenceDiagram:
-    """Return the sequence diagram of a trace. `view` is used only to determine the kind of cluster.
-    `values` change the labels, but never the rows.
+    """Return the sequence diagram of a trace. `view` has the kind of cluster, and the faults of its
+    disks. `values` change the labels, but never the rows.
     """
     node = view.nodes.get(trace.about)
     architecture = node.architecture if node is not None else "masterless"
     polled = engine_info(view) is not None
+    faults = disk_faults_during(trace, view)
     return _DIAGRAMS.get(
         trace,
-        (architecture, polled, values),
-        lambda: _build_diagram(trace, architecture, polled, values),
+        (architecture, polled, values, tuple(faults.items())),
+        lambda: _with_disk_faults(_build_diagram(trace, architecture, polled, values), faults),
     )
+
+
+def _with_disk_faults(diagram: SequenceDiagram, faults: Mapping[NodeId, Fault]) -> SequenceDiagram:
+    rejecting = rejecting_nodes(faults)
+    hints = {name: absent for name, absent in diagram.hints.items() if name not in rejecting}
+    return replace(diagram, rows=tuple(with_disk_faults(diagram.rows, faults)), hints=hints)
 
 
 def _label_as_stale_read(diagram: SequenceDiagram, read: KeyOperation) -> SequenceDiagram:
@@ -346,7 +359,7 @@ class _OperationRowBuilder:
         row, value = _message_row(fact, arrow), self._values.written
         if arrow.received is None and not arrow.lost and not self._story.more:
             row = replace(row, in_flight=True)  # A truncated trace might only omit the arrival.
-        if arrow.kind in (*_REPLICATION, *FORWARDS):
+        if arrow.kind in (*REPLICATION, *FORWARDS):
             named = with_value(row.labels, value)
             row = replace(row, labels=(*named, *row.labels), value_labels=named)
         if arrow.kind == "replicawrite" and arrow.to in self._outdated:
@@ -355,8 +368,8 @@ class _OperationRowBuilder:
         if arrow.kind == "replicawrite" and self._is_fallback(arrow.to):
             absent = self.hints.get(arrow.to, "a replica")
             text = (
-                f"{fact.node} can't reach {absent}, so it writes to the fallback {arrow.to}.",
-                f"{arrow.to} stores the write as a hint and delivers it when {absent} returns.",
+                f"{fact.node} has no ack from {absent}, so it writes to the fallback {arrow.to}.",
+                f"{arrow.to} stores the write as a hint and delivers it to {absent} later.",
             )
             if row.ending != "arrived":
                 text = (text[0], *row.explanation[1:])
@@ -469,9 +482,7 @@ class _OperationRowBuilder:
     def _note_rows(self, fact: Fact) -> Iterator[SequenceRow]:
         match fact.payload:
             case HintStored(target=target) if fact.node == self._coordinator:
-                text = (
-                    f"{fact.node} stores a hint for {target} and delivers it when {target} returns.",
-                )
+                text = (f"{fact.node} stores a hint for {target} and delivers it later.",)
                 labels = (f"hint kept for {target}", f"hint for {target}", "hint kept")
                 yield annotation_row(fact, "note", labels, "warn", "Hinted handoff", *text)
             case SiblingsKept(count=count):

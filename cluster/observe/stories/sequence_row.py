@@ -16,6 +16,8 @@ RowKind = Literal[
     "hint",  # A write to a fallback node.
     "read repair",  # A write to a replica that a read found to be outdated.
     "uncounted reply",  # A reply that has no effect on any result.
+    "rejected commit",  # A reply or a note of a node whose disk has rejected the write.
+    "late commit",  # Likewise, but the commit ended after the result.
     "unknown outcome",  # The result of a write that might have been stored.
     "quorum",  # The decision that an operation has succeeded.
     "sloppy quorum",  # Likewise, but a fallback node was counted.

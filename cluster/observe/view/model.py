@@ -465,6 +465,8 @@ class NodeView(Struct, frozen=True, gc=False):
     """Number of partitions in which the node has found a corrupt record that is not repaired yet."""
     protection: ProtectionState | None = None
     """The node's tokens, secret and TLS, or None if the node doesn't report them."""
+    disk_freed_at: int = 0
+    """The time at which an injected fault stopped rejecting the node's commits, or 0."""
 
     @property
     def timestamps_ahead_us(self) -> int:

@@ -20,6 +20,7 @@ from tui.explain.caption.moment import (
     Caption,
     Moment,
     caption,
+    each_of,
     holders,
     names,
     stored_on,
@@ -105,12 +106,31 @@ def host_fault(moment: Moment) -> Caption | None:
         return None
     kind, amount = faults[-1].kind, faults[-1].amount
     nodes = sorted_nodes(f.subject for f in faults if (f.kind, f.amount) == (kind, amount))
-    row, actor = FAULTS[kind], nodes[0] if len(nodes) == 1 else f"Each of {names(nodes)}"
+    row, actor = FAULTS[kind], each_of(nodes)
     first, second = (
         template.format(node=actor, amount=describe_amount(row, amount)) for template in row.caption
     )
     meaning = Meaning("fault", tuple(nodes), count=amount, code=kind)
+    if row.commits and (text := _write_beside_disks(moment, nodes, first)):
+        return text.stating(meaning, *text.meanings)
     return caption(row.term, "warn", (first, second)).stating(meaning)
+
+
+def _write_beside_disks(moment: Moment, nodes: Sequence[NodeId], first: str) -> Caption | None:
+    """Explain why the drawn write has succeeded, if some of its replicas have a faulty disk."""
+    drawn = moment.drawn
+    if drawn is None or drawn.is_read or drawn.quorum is None:
+        return None
+    disks = singular_or_plural(nodes, "that disk", "those disks")
+    if not set(nodes).isdisjoint(drawn.quorum.nodes):
+        text = caption("durable", "warn", (first, "This write had to wait until it was durable."))
+    elif not moment.is_masterless:
+        text = caption("durable", "warn", (first, f"This write became durable without {disks}."))
+    elif not set(nodes).isdisjoint(drawn.replicas):
+        text = caption("quorum", "warn", (first, f"A quorum saved this write without {disks}."))
+    else:
+        return None
+    return text.stating(drawn.quorum)
 
 
 def failing_disk(moment: Moment) -> Caption | None:

@@ -17,7 +17,7 @@ from cluster.observe.view.episodes.model import OBSERVATION_US
 from cluster.observe.view.format import Tone, joined, singular_or_plural
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
-from cluster.values.faults import FaultKind
+from cluster.values.faults import FAULTS, Fault, FaultKind
 from cluster.values.key_names import escape_key, is_about_key
 from cluster.values.members import NodeId
 from tui.explain.caption.drawn import DrawnOperation
@@ -117,6 +117,18 @@ class Moment(NamedTuple):
             f"{names(nodes)} {state_predicate('absent' if others else word, many=len(nodes) > 1)}"
         )
 
+    def disk_fault_of(self, nodes: Sequence[NodeId]) -> Fault | None:
+        """Return the injected fault that rejects or delays the commits of all these running nodes."""
+        if any(self.liveness_of(name) != "running" for name in nodes):
+            return None
+        faults = [
+            each for each in self.view.casebook.lives.host_faults if FAULTS[each.kind].commits
+        ]
+        for fault in sorted(faults, key=lambda each: FAULTS[each.kind].commits != "rejected"):
+            if {each.subject for each in faults if each.kind == fault.kind}.issuperset(nodes):
+                return FAULTS[fault.kind]
+        return None
+
     def subjects_of(self, *kinds: FaultKind) -> list[NodeId]:
         """Return the nodes that have an active fault of one of these kinds."""
         faults = self.view.casebook.lives.faults
@@ -137,6 +149,11 @@ def observe_moment(
 def names(nodes: Sequence[NodeId]) -> str:
     """Return "n1 and n2", or the number of nodes if there are many."""
     return joined(nodes, _NAMES_MAX)
+
+
+def each_of(nodes: Sequence[NodeId]) -> str:
+    """Return the start of a sentence that takes a singular verb for any number of nodes."""
+    return nodes[0] if len(nodes) == 1 else f"Each of {names(nodes)}"
 
 
 def holders(copies: Sequence[NodeCopy]) -> list[NodeId]:

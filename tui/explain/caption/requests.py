@@ -4,8 +4,11 @@ no node, because real nodes can have long names.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from cluster.observe.details.short_values import shortened
 from cluster.observe.health.statements import sorted_nodes
+from cluster.values.members import NodeId
 from tui.explain.caption.moment import Caption, Moment, caption, names
 from tui.explain.caption.values import REFUSALS, hint_caption, sloppy_quorum
 from tui.explain.meaning import Meaning
@@ -60,11 +63,19 @@ def hinted(moment: Moment) -> Caption | None:
     drawn = moment.drawn
     if drawn is None or (moment.assessment.is_split and not moment.draws_other_key):
         return None
-    if not drawn.hints:
+    hints = [each for each in drawn.hints if not _rejects_commits(moment, each.nodes)]
+    if not hints:
         return sloppy_quorum(drawn) if drawn.is_sloppy else None
-    missed = sorted_nodes(each.about for each in drawn.hints)
-    keepers = sorted_nodes(each.nodes[0] for each in drawn.hints)
-    return hint_caption(missed, keepers).stating(*drawn.hints)
+    missed = sorted_nodes(each.about for each in hints)
+    keepers = sorted_nodes(each.nodes[0] for each in hints)
+    text = hint_caption(moment, missed, keepers)
+    return text.stating(*text.meanings, *hints)
+
+
+def _rejects_commits(moment: Moment, nodes: Sequence[NodeId]) -> bool:
+    """A node reports a hint before the commit that would store it."""
+    fault = moment.disk_fault_of(nodes)
+    return fault is not None and fault.commits == "rejected"
 
 
 def unobserved(moment: Moment) -> Caption | None:

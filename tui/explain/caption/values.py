@@ -18,6 +18,7 @@ from tui.explain.caption.moment import (
     Caption,
     Moment,
     caption,
+    each_of,
     holders,
     names,
     stored_on,
@@ -31,6 +32,7 @@ _ABANDONED_US: Final = 10_000_000
 """The ages between which a write without a result is worth a caption."""
 CRDT_RULE: Final = "A value that merges itself is called a CRDT."
 HINTED_HANDOFF_RULE: Final = "Delivering it later is hinted handoff."
+CATCH_UP_RULE: Final = "The master sends each replica what it has missed."
 SPLIT_BRAIN_RULE: Final = "After a split brain, one master's writes are lost."
 REFUSALS: Final = {
     "no quorum": "too few nodes could store it",
@@ -225,13 +227,17 @@ def _cards_are_changing(moment: Moment) -> bool:
     return write is not None and moment.assessment.now - write.began < OBSERVATION_US
 
 
-def hint_caption(missed: Sequence[NodeId], keepers: Sequence[NodeId]) -> Caption:
+def hint_caption(moment: Moment, missed: Sequence[NodeId], keepers: Sequence[NodeId]) -> Caption:
+    cause, meanings = f"{names(missed)} missed a write", []
+    if fault := moment.disk_fault_of(missed):
+        cause = f"{each_of(missed)} {fault.done}"
+        meanings = [Meaning("fault", tuple(missed), code=fault.kind)]
     return caption(
         "hinted handoff",
         "warn",
-        (f"{names(missed)} missed a write, so {subject(keepers, 'keeps', 'keep')} a hint.", HINTED_HANDOFF_RULE),
+        (f"{cause}, so {subject(keepers, 'keeps', 'keep')} a hint.", HINTED_HANDOFF_RULE),
         ("A write that a replica misses leaves a hint.", HINTED_HANDOFF_RULE),
-    )  # fmt: skip
+    ).stating(*meanings)
 
 
 def hint(moment: Moment) -> Caption | None:
@@ -241,9 +247,11 @@ def hint(moment: Moment) -> Caption | None:
         return None
     keepers = with_same_values([copy for copy in keepers if not copy.is_replica] or keepers)
     targets = [name for name in lagging if any(name in copy.hints_for for copy in keepers)]
-    text = hint_caption(targets, holders(keepers))
+    text = hint_caption(moment, targets, holders(keepers))
     stored = stored_on(keepers)
-    return text.stating(stored, Meaning("lacks", tuple(targets), values=stored.values))
+    return text.stating(
+        *text.meanings, stored, Meaning("lacks", tuple(targets), values=stored.values)
+    )
 
 
 def missing_copy(moment: Moment) -> Caption | None:
@@ -253,6 +261,8 @@ def missing_copy(moment: Moment) -> Caption | None:
     if not lagging or not running or _cards_are_changing(moment):
         return None
     value, nodes = value_phrase(running[0]), holders(lagging)
+    if moment.disk_fault_of(nodes):
+        return None  # No repair can succeed before the disks do, and their fault has a caption.
     stored = stored_on(running)
     meanings = stored, Meaning("lacks", tuple(nodes), values=stored.values)
     if all(copy.state == "wiped" for copy in lagging):
@@ -261,8 +271,7 @@ def missing_copy(moment: Moment) -> Caption | None:
         return caption("replica", "warn", (first, second)).stating(*meanings)
     first = f"{subject(nodes, 'lacks', 'lack')} {value}, which is on {names(holders(running))}."
     if not moment.is_masterless:
-        second = "The master sends each replica what it has missed."
-        return caption("replica", "warn", (first, second)).stating(*meanings)
+        return caption("replica", "warn", (first, CATCH_UP_RULE)).stating(*meanings)
     if moment.has_new_ring or any(moment.view.nodes[name].filling for name in nodes):
         return None
     return caption(

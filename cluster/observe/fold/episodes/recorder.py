@@ -25,6 +25,7 @@ from cluster.facts.node import (
     WritesDiscarded,
 )
 from cluster.facts.observer import CopyObserved
+from cluster.observe.details.reported_repairs import reported_repairs
 from cluster.observe.fold.episodes.examples import with_indirect_probes, with_latest_writes
 from cluster.observe.fold.episodes.followed_key import (
     awaits_observation,
@@ -38,7 +39,6 @@ from cluster.observe.fold.episodes.late_polls import (
 )
 from cluster.observe.fold.episodes.link_faults import updated_link_episodes
 from cluster.observe.fold.episodes.reported_key import (
-    reported_repairs,
     with_repairs,
     with_stored_hint,
     with_wiped_disk,

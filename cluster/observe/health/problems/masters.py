@@ -234,7 +234,9 @@ def _absence_reason(assessment: Assessment, name: NodeId) -> str:
     if node is None:
         return "is unknown"
     if is_live(node, assessment.now):
-        return "stepped down"
+        return (
+            "has a full disk" if name in assessment.refusing and node.disk_full else "stepped down"
+        )
     state = node_state(assessment.view, name, assessment.now)
     # A removal is only a consequence.
     label = "down" if state.headline in ("alive", "removed") else state.label

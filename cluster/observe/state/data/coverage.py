@@ -223,10 +223,16 @@ REFUSING_US: Final = 5_000_000
 """Microseconds for which a disk counts as rejecting writes after the node's last report. Current
 nodes repeat the report while the cause lasts, but older releases report only individual rejections.
 """
+FREEING_US: Final = 500_000
+"""Microseconds for which a node can still reject writes after the launcher has announced the repair
+of its disk. A disk that keeps rejecting writes is reported again afterwards.
+"""
 
 
 def refuses_writes(node: NodeView, now: int) -> bool:
     """Return whether a live node's disk rejects writes, so that the node can't acknowledge any."""
+    if node.disk_freed_at and node.refused_at <= node.disk_freed_at + FREEING_US:
+        return False
     return node.refused_at > 0 and now - node.refused_at < REFUSING_US and is_live(node, now)
 
 

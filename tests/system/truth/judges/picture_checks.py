@@ -37,11 +37,12 @@ from tui.explain.chapter_story import chapter_story
 from tui.explain.chapters import current_chapter, past_chapters
 from tui.explain.followed import followed_copies
 from tui.explain.meaning import Meaning
-from tui.explain.pictured_story import PicturedStory, pictured_story
+from tui.explain.pictured_story import PicturedStory, freed_disk_story, pictured_story
 from tui.explain.pictures import join_or_drain_picture, stage_picture
 from tui.explain.pictures.model import StagePicture
 from tui.explain.write_steps import Link, Step, shorter_forms
 from tui.scene import Scene
+from tui.screens.overview.pictured_nodes import present_nodes
 from tui.screens.panels.cluster_picture.values import stored_value
 
 _SLACK_US: Final = 100 * MS
@@ -54,6 +55,8 @@ _AFTER_RETURN: Final = ("back", "returned", "trees clean", "one view")
 _LATE_KINDS: Final = ("follows", "discarded", "value changed", "master data")
 """The kinds of work that can follow their stage's end, on a node that was running at that end."""
 _OPERATION_KINDS: Final = ("replicas", "request", "response", "no quorum", "fallback", "message", "unobserved", "read repair", "quorum", "sloppy quorum")  # fmt: skip
+_DISK_LABELS: Final = {"disk full": "full disk", "slow disk": "slow disk"}
+"""The words on a card, and the state of the simulated disk that they claim."""
 _NODE: Final = re.compile(r"\bn\d+\b")
 _OFFSET: Final = re.compile(r"[+-]\d\w+")
 _NUMBER: Final = re.compile(r"(?<![\w,])\d+(?:,\d{3})*")
@@ -108,6 +111,7 @@ class PictureCheck:
                 picture = join_or_drain_picture(view, episode_id, key)
                 for fault in self._picture_faults(picture, judge, (episode_id.subject,)):
                     yield f"{episode_id.kind}: {fault}"
+        yield from self._label_faults(scene)
         yield from (f"Overview: {fault}" for fault in self._overview_faults(scene))
 
     def _overview_faults(self, scene: Scene) -> Iterator[str]:
@@ -118,6 +122,9 @@ class PictureCheck:
         episode = leading_link_episode(scene, current_chapter(scene, 0))
         if story.caption is not None and episode is not None:
             yield from self._link_faults(scene, episode, story)
+            return
+        if story.caption is not None and story == freed_disk_story(scene, copies):
+            yield from self._repair_faults(scene, story)
             return
         if story.caption is not None:
             yield from self._chapter_faults(scene, story.caption)
@@ -173,6 +180,28 @@ class PictureCheck:
         for meaning in story.caption.meanings:
             yield from self._meaning_faults(story.caption, meaning, judge)
         yield from self._wording_faults(story.caption, episode.fault.nodes)
+
+    def _repair_faults(self, scene: Scene, story: PicturedStory) -> Iterator[str]:
+        """Judge the repair of a node whose disk has been freed."""
+        assert story.caption is not None
+        judge = Judge(self.wiretap, story.played_since - _DRAWN_US, scene.now)
+        yield from self.mark_faults(list(marks_of(story.steps)), judge)
+        for meaning in story.caption.meanings:
+            yield from self._meaning_faults(story.caption, meaning, judge)
+            for name in meaning.targets or meaning.nodes:
+                if judge.states(name, "full disk")[-2:] != [True, False]:
+                    yield f"the disk of {name} wasn't freed"
+        yield from self._wording_faults(story.caption, ())
+
+    def _label_faults(self, scene: Scene) -> Iterator[str]:
+        """Compare the cards' labels of disk faults with the simulated disks."""
+        judge = Judge(self.wiretap, scene.now - REPORT_US, scene.now)
+        for name in scene.view.nodes:
+            label = next(iter(present_nodes(scene).fault_label(scene, name)), "")
+            for words, topic in _DISK_LABELS.items():
+                self.judged["disk label"] += words in label
+                if (words in label) not in map(bool, judge.states(name, topic)):
+                    yield f"false label of {name}: {label!r}, about its {topic}"
 
     def _chapter_faults(self, scene: Scene, caption: Caption) -> Iterator[str]:
         """Judge a chapter's caption in every frame. Its arrows are those of the stages' pictures."""

@@ -16,6 +16,7 @@ from cluster.config import MS, SECOND
 from cluster.protocol.messages import (
     KINDS,
     REPAIR_NUMBERS,
+    Accepted,
     Ack,
     CopyPage,
     FetchPage,
@@ -131,6 +132,19 @@ class Judge:
         ):
             return False
         return self.every_node(meaning, "values", lambda held: are_among(meaning.values, held))
+
+    def rejected_commit(self, meaning: Meaning) -> bool:
+        def was_refused(source: NodeId, target: NodeId) -> bool:
+            responses = self.sent(source, target, ReplicaWritten | Accepted)
+            return any(each.body.refused for each in responses)
+
+        is_full = self.every_node(meaning, "full disk", bool)
+        return is_full and (not meaning.targets or self.every_pair(meaning, was_refused))
+
+    def late_commit(self, meaning: Meaning) -> bool:
+        is_uncounted = any(set(meaning.nodes).isdisjoint(each.replicas) for each in self._results())
+        has_failed = any(not _is_success(each.response) for each in self.drawn_calls)
+        return self.every_node(meaning, "slow disk", bool) and (is_uncounted or has_failed)
 
     def fallback(self, meaning: Meaning) -> bool:
         has_hint = self.every_node(meaning, "hints", lambda hints: meaning.about in hints)
@@ -276,8 +290,12 @@ class Judge:
         """Without nodes, the whole network has the fault."""
         if meaning.code == "cut":
             return self.every_pair(meaning, self.wiretap.world.network.is_cut)
-        kinds = ("delay", "slow disk") if meaning.code == "slow" else (meaning.code,)
-        faults = [each for each in self.wiretap.faults if each.kind in kinds]
+        if meaning.code in ("full disk", "slow disk"):
+            return self.every_node(
+                meaning, meaning.code, lambda amount: amount and meaning.count in (0, amount)
+            )
+        kind = "delay" if meaning.code == "slow" else meaning.code
+        faults = [each for each in self.wiretap.faults if each.kind == kind]
         subjects = {each.subject for each in faults if meaning.count * MS in (0, each.amount)}
         return bool(subjects) and subjects.issuperset(meaning.nodes)
 
@@ -599,6 +617,8 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "response": Judge.response,
     "message": Judge.message,
     "copy": Judge.copy,
+    "rejected commit": Judge.rejected_commit,
+    "late commit": Judge.late_commit,
     "fallback": Judge.fallback,
     "quorum": Judge.quorum,
     "sloppy quorum": Judge.sloppy_quorum,

@@ -48,6 +48,8 @@ _CAUSES: Final = {
     "isolate": "cannot reach|{0} is cut off|split",
     "partition": "cannot reach|cut off|split",
     "loss": "[Pp]ackets",
+    "full disk": r"{0} cannot store writes \(its disk is full|{0} has a full disk",
+    "slow disk": "disk of {0} is slow",
     "delay": "{0} is slow|packets of {0}",
     "clock": "{0}'s clock is off",
 }
@@ -80,7 +82,11 @@ def cause(run: ScenarioRun, seen: Observation) -> Faults:
         return
     fault = faults[0]
     named = re.search(_CAUSES[fault.kind].format(fault.subject), seen.verdict)
-    if named is None:
+    if fault.kind == "slow disk":
+        # The verdict needs a few measured commits, and a slow disk alone fails no request.
+        if named is None and "HEALTHY" not in seen.verdict:
+            yield f"the verdict blames something other than the slow disk: {seen.verdict}"
+    elif named is None:
         yield f"the verdict doesn't name the {fault.kind} of {fault.subject}: {seen.verdict}"
     elif fault.kind == "clock":
         if "HEALTHY" not in seen.verdict:

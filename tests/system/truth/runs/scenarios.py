@@ -149,6 +149,8 @@ _PAIRED_COMMANDS: Final[dict[str, tuple[Step, ...]]] = {
 }
 """The commands of `draw_commands`. Another entry would change the scenario of every seed."""
 COMMANDS: Final[dict[str, tuple[Step, ...]]] = _PAIRED_COMMANDS | {
+    "fill-disk": ("fill-disk {a}", 7, "free-disk {a}", 4),
+    "slow-disk": ("slow-disk {a} 200ms", 7, "slow-disk {a} nothing", 4),
     "corrupt": (f"corrupt {HOLDER} cart", 9),
     "clock": (f"clock {HOLDER} +1h", 7, f"clock {HOLDER} -1h", 7, f"clock {HOLDER} nothing", 7),
 }

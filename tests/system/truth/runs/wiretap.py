@@ -11,11 +11,13 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, NamedTuple
 
+from cluster.config import MS
 from cluster.facts.node import MessageReceived, MessageSent
 from cluster.protocol.inputs import PacketReceived
 from cluster.protocol.messages import Compound, GetRequest, PushPull, ReplicaValue, ReplicaWrite
 from cluster.protocol.records.versions import Versions, node_of_actor
 from cluster.protocol.store.ring import partition_of
+from cluster.sim.disk import SYNC_US
 from cluster.sim.faults import TimedFault
 from cluster.sim.hosts import Host
 from cluster.sim.interactive.commands import SimCommand
@@ -233,6 +235,8 @@ class Wiretap:
         yield "values", self._values_on(host)
         yield "corrupt keys", {key for _, key in host.disk.corrupt_partition_key_pairs()}
         yield "disk", host.disk  # A wipe replaces it.
+        yield "full disk", host.disk.full
+        yield "slow disk", (host.disk.sync_us[0] - SYNC_US[0]) // MS
         yield "running", host.node is not None and not host.paused
         is_cut, name = self.world.network.is_cut, host.name
         links = {peer for peer in self.world.hosts if is_cut(name, peer) or is_cut(peer, name)}
