@@ -115,6 +115,7 @@ class Simulation:
         if on_fact is not None:
             self._world.watchers.append(partial(_pass_fact_of_node, on_fact))
         episodes = FaultEpisodeInjector(self._world, ())
+        episodes.choose_seeds = self._seeds
         self._faults = ManualFaults(self._world, episodes)
         self._cluster = SimulatedCluster(self._world, episodes.expected)
         with SIMULATION_LOCK:
@@ -336,6 +337,17 @@ class Simulation:
         except FaultRefusedError as error:
             if error.code != needless:
                 raise ClusterError(str(error), error.code) from None
+
+    def _seeds(self, name: str) -> tuple[str, ...]:
+        """Return the nodes through which a node joins, preferring those on its side of a split.
+
+        If no node is running, return all peers, so that a wiped node doesn't found another cluster.
+        """
+        running = [NodeId(node) for node in self.nodes if self._host(node).running]
+        if not running:
+            return tuple(node for node in self.nodes if node != name)
+        running.sort(key=lambda node: self._world.network.is_cut(NodeId(name), node))
+        return tuple(running[:3])
 
     def _host(self, node: str) -> Host:
         check_type("a node", node, str, 'a name such as "n1"')
