@@ -12,7 +12,7 @@ from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
-from tests.system.truth.runs.scenarios import ARCHITECTURES, CAN_DRAIN, COMMANDS
+from tests.system.truth.runs.scenarios import ARCHITECTURES, CAN_DRAIN, COMMANDS, HOLDER, parse_step
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tui.explain.caption import explain_moment
 from tui.explain.caption.moment import Caption
@@ -79,6 +79,7 @@ def test_every_fault_changes_the_caption_and_every_term_is_defined(
     healthy = caption_of(cluster)
     fault, wait = COMMANDS[command][:2]
     fault = str(fault).format(a="n1", b="n2", spare="n4")
+    fault = parse_step(fault, cluster.session.simulation.world).text if HOLDER in fault else fault
     if architecture not in CAN_DRAIN and fault.startswith("drain"):
         assert "refused to drain" in cluster.respond_to(parse_fault(fault)).refused
         assert caption_of(cluster) == healthy
