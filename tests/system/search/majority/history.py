@@ -159,7 +159,7 @@ class MajorityHistory(KeyHistory):
         """
         nodes = [host.node for host in self.world.hosts.values() if host.node is not None]
         if any(node.members.other_clusters.status_rows() for node in nodes):
-            return not self.masters.has_any_served and is_other_cluster_reported(self.world)
+            return not self.masters.has_acknowledged and is_other_cluster_reported(self.world)
         states = [durable_vote_state(self.world.hosts[name].disk) for name in self.voters]
         if sum(state.intact and not state.lost for state in states) >= self.needed:
             return False

@@ -276,6 +276,11 @@ class MasterRules:
             f"{result} in term {term.number}, but no majority has stored that write",
         )
 
+    @property
+    def has_acknowledged(self) -> bool:
+        """Whether any master has acknowledged a write."""
+        return bool(self._acknowledged)
+
     def _on_serving(self, step: Step, _fact: TermBegan) -> None:
         term = self._current_term(step)
         if not self.has_any_served:
