@@ -111,7 +111,7 @@ def test_every_fault_of_a_node_is_accepted_or_explained(fault: Fault) -> None:
         fault.order,
         ("n2",),
     )
-    if fault.order in ("wipe", "drain", "stop", "fill-disk", "free-disk"):
+    if fault.order in ("wipe", "drain", "stop") or "lab" not in fault.by:
         with pytest.raises(CommandError, match=f"`{fault.order}` is not supported: .* Use "):
             parse_fault_steps(arguments, BeamOptions(Path()))
     else:

@@ -101,6 +101,8 @@ def test_each_fault_has_a_mark_of_its_own(outcomes: list[Outcome]) -> None:
 def test_each_fault_has_a_picture_of_its_own(outcomes: list[Outcome]) -> None:
     faults_by_picture: dict[object, str] = {}
     for each in outcomes:
+        if each.fault.row.affects_host:
+            continue  # The picture of such a fault is a request.
         story = each.stories[2]
         assert story.caption is not None, each.fault.text
         assert story.steps, each.fault.text
@@ -108,9 +110,16 @@ def test_each_fault_has_a_picture_of_its_own(outcomes: list[Outcome]) -> None:
         assert faults_by_picture.setdefault(picture, each.fault.text) == each.fault.text
 
 
+def test_fault_of_a_disk_or_clock_has_its_label_without_a_followed_key(outcomes) -> None:
+    of_hosts = [each for each in outcomes if each.fault.row.affects_host]
+    assert of_hosts
+    for each in of_hosts:
+        assert any(each.fault.fill(label) in each.overview for label in each.fault.row.card)
+
+
 def test_overview_draws_no_request_of_another_client(outcomes: list[Outcome]) -> None:
     for each in outcomes:
-        if not each.fault.nodes:
+        if not each.fault.nodes or each.fault.row.affects_host:
             continue  # An added node is an ordinary member after its join.
         for story in each.stories:
             assert story.caption is not None, each.fault.text
