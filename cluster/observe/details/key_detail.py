@@ -239,7 +239,9 @@ def _event_for_fact(fact: Fact) -> KeyEvent | None:
                 at, node, f"{node} keeps concurrent writes as {counted(count, 'sibling')}", "warn"
             )
         case ReadRepaired(replicas=replicas):
-            return KeyEvent(at, node, f"{node} ran read repair on {join_spaced(replicas)}", "good")
+            return KeyEvent(
+                at, node, f"{node} started read repair on {join_spaced(replicas)}", "good"
+            )
         case HintStored(target=target):
             return KeyEvent(at, node, f"{node} stored a hint for {target}")
         case _:

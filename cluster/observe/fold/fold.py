@@ -276,7 +276,7 @@ KINDS: Final[dict[type[Struct], FactHandlers]] = dict((
     ),
     _handler_entry(
         ReadRepaired,
-        lambda p, *_: Phrase(f"performed read repair of {key_label(p)} on {joined(p.replicas)}"),
+        lambda p, *_: Phrase(f"started a read repair of {key_label(p)} on {joined(p.replicas)}"),
         suppress_repeats=True,
     ),
     _handler_entry(HintStored, log_lines.describe_hint_stored, update_node=row.apply_hint_change, is_routine=True),

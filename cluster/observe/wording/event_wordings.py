@@ -149,7 +149,7 @@ WORDINGS: Final[dict[str, EventWording]] = {
         "{nodes} repaired keys by anti-entropy", repeats=True, briefs=("{nodes} repaired keys",)
     ),
     "rr.repair": EventWording(
-        "{nodes} performed read repair{often}", repeats=True, briefs=("Read repair ran",)
+        "{nodes} started read repair{often}", repeats=True, briefs=("Read repair started",)
     ),
     "read.failed": EventWording(
         "Read attempts failed{often}", repeats=True, traced_only=True, briefs=("Some reads failed",)

@@ -99,7 +99,7 @@ def test_wording_of_the_history() -> None:
         'n5 wrote "green" as version n5:1',
         "n5 keeps concurrent writes as 2 siblings",
         "n1 returned 2 siblings to a read",
-        "n1 ran read repair on n5",
+        "n1 started read repair on n5",
     ]
 
 
@@ -127,7 +127,7 @@ def test_history_without_replicas_uses_the_trace_and_notes_sampling() -> None:
     past = replace(scene(), inspection=KeyInspection(KEY, why_not="This is the past."))
     rows = shown(past)
     assert any("Only a sample of operations" in row for row in rows)
-    assert any("n1 ran read repair on n5" in row for row in rows)
+    assert any("n1 started read repair on n5" in row for row in rows)
 
 
 @pytest.mark.slow
@@ -151,7 +151,7 @@ def test_long_history_drops_its_oldest_events() -> None:
     ]
     rows = shown(scene(doing), 80, 24)
     (last,) = [row for row in rows if "12:15:05.319" in row]
-    assert "n1 ran read repair on n5" in last
+    assert "n1 started read repair on n5" in last
 
 
 @pytest.mark.slow
