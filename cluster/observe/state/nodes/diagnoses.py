@@ -20,6 +20,7 @@ from cluster.observe.view.model import ClusterView, NodeView
 from cluster.protocol.node_problems import is_disk_hung
 from cluster.runtime.http_api.http_client import HANGS, REFUSES
 from cluster.values.members import MemberState, NodeId
+from cluster.values.snapshot import RECENT_US
 
 Diagnosis = Literal[
     "", "stopped", "refused", "silent", "no-reply", "unread", "disk-error", "disk-hung", "drained",
@@ -62,6 +63,18 @@ def delayed_nodes(view: ClusterView) -> set[NodeId]:
     if lives.injected_network_fault == "delay":
         return set()
     return {fault.subject for fault in lives.faults if fault.kind == "delay"}
+
+
+def slowed_disks(view: ClusterView) -> dict[NodeId, int]:
+    """Return the injected delay of each node's commits, in microseconds."""
+    faults = view.casebook.lives.host_faults
+    return {each.subject: each.amount * MS for each in faults if each.kind == "slow disk"}
+
+
+def had_slowed_disk(view: ClusterView, name: NodeId, now: int) -> bool:
+    """Return whether a node's measurements still include an injected delay that has ended."""
+    healed_at = view.casebook.lives.node(name).healed_faults.get("slow disk")
+    return healed_at is not None and now - healed_at < RECENT_US
 
 
 def slow_nodes(view: ClusterView, now: int) -> set[NodeId]:
@@ -141,6 +154,8 @@ def _diagnose_report(view: ClusterView, node: NodeView, now: int) -> Diagnosis:
         return "disk-hung"
     if isinstance(service_of(node), Drained):
         return "drained"
+    if node.name in slowed_disks(view):
+        return "slow-disk"
     for kind in SLOW:
         if compare_delay(view, now, node, kind) is not None:
             return kind
@@ -158,7 +173,7 @@ def compare_delay(
     replica. Each node therefore measures its own timers, commits and pings.
     """
     own_us = _delay_us(node, kind) or 0
-    if own_us < SLOW_US:
+    if own_us < SLOW_US or (kind == "slow-disk" and had_slowed_disk(view, node.name, now)):
         return None
     peers = (
         view.nodes[name] for name in member_agreement(view, now).observers if name != node.name

@@ -82,12 +82,11 @@ def cause(run: ScenarioRun, seen: Observation) -> Faults:
         return
     fault = faults[0]
     named = re.search(_CAUSES[fault.kind].format(fault.subject), seen.verdict)
-    if fault.kind == "slow disk":
-        # The verdict needs a few measured commits, and a slow disk alone fails no request.
-        if named is None and "HEALTHY" not in seen.verdict:
-            yield f"the verdict blames something other than the slow disk: {seen.verdict}"
-    elif named is None:
+    if named is None:
         yield f"the verdict doesn't name the {fault.kind} of {fault.subject}: {seen.verdict}"
+    elif fault.kind == "slow disk":
+        if "HEALTHY" in seen.verdict or "missing" in seen.verdict:
+            yield f"a slow disk only delays commits, but the verdict is: {seen.verdict}"
     elif fault.kind == "clock":
         if "HEALTHY" not in seen.verdict:
             yield f"a wrong clock fails no request, but the verdict is: {seen.verdict}"

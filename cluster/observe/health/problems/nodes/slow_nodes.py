@@ -10,8 +10,8 @@ from cluster.observe.health.advice_step import own_steps
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import diagnosed_finding
 from cluster.observe.state.assessment import Assessment
-from cluster.observe.state.nodes.diagnoses import SLOW, compare_delay
-from cluster.observe.view.format import duration, joined
+from cluster.observe.state.nodes.diagnoses import SLOW, compare_delay, had_slowed_disk, slowed_disks
+from cluster.observe.view.format import duration, joined, singular_or_plural
 from cluster.observe.view.model import NodeView
 from cluster.observe.wording.commands import ping_command
 from cluster.values.members import NodeId
@@ -34,7 +34,13 @@ _SYMPTOMS_AND_STEPS: Final = {
 
 def check_slow_nodes(assessment: Assessment) -> Iterator[Finding]:
     view = assessment.view
+    injected_us = slowed_disks(view)
+    slowed = [name for name in assessment.nodes_with("slow-disk") if name in injected_us]
+    if slowed:
+        yield _injected_finding(slowed, min(injected_us[name] for name in slowed))
     for name in assessment.nodes_with(*SLOW):
+        if name in slowed:
+            continue
         diagnosis = assessment.diagnoses[name]
         delays_us = compare_delay(view, assessment.now, view.nodes[name], diagnosis)
         if delays_us is None or (diagnosis == "slow-link" and assessment.has_faulty_links):
@@ -55,10 +61,25 @@ def check_slow_nodes(assessment: Assessment) -> Iterator[Finding]:
         )
 
 
+def _injected_finding(names: list[NodeId], delay_us: int) -> Finding:
+    """Report the disks that were slowed on purpose, which needs no measurement."""
+    disks, are = singular_or_plural(names, "disk", "disks"), singular_or_plural(names, "is", "are")
+    return diagnosed_finding(
+        "node-slow",
+        f"The {disks} of {joined(names)} {are} slow",
+        f"a commit takes {duration(delay_us)} or longer",
+        nodes=tuple(names),
+        next_step=f"end the injected fault with `slow-disk {names[0]} nothing`",
+        subcode="disk",
+    )
+
+
 def check_slow_commits(assessment: Assessment) -> Iterator[Finding]:
     """Report the slow disks that are too many to stand out from their peers."""
     commits_us: dict[NodeId, int] = {}
     for node in assessment.live_nodes:
+        if had_slowed_disk(assessment.view, node.name, assessment.now):
+            continue
         # A busy process is late to notice the end of a commit.
         took_us = (node.recent.median_commit_us or 0) - (node.recent.median_lag_us or 0)
         if took_us >= SLOW_COMMIT_US and not assessment.diagnoses[node.name]:

@@ -20,7 +20,7 @@ from cluster.observe.state.data.coverage import (
 )
 from cluster.observe.state.data.placement import partitions_by_node
 from cluster.observe.state.nodes.agreement import is_live
-from cluster.observe.state.nodes.diagnoses import FAILED_DISK
+from cluster.observe.state.nodes.diagnoses import FAILED_DISK, had_slowed_disk
 from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.state.system import is_inspected, nodes_not_replicating
 from cluster.observe.view.format import capitalized, counted, format_ring_share, joined, with_verb
@@ -65,6 +65,8 @@ def check_replicas(assessment: Assessment) -> list[Finding]:
     )
     if shortfall is None and backlogged:
         text = f"{with_verb(backlogged, 'is', 'are')} missing recent writes"
+        if all(_confirms_late(assessment, name) for name in backlogged):
+            text = f"Hints are waiting for {joined(backlogged)}"
         return [info_finding("replicas-reduced", text, subcode="hint-backlog", nodes=backlogged)]
     if shortfall is None and (names := sorted_nodes(assessment.unrepaired)):
         text = f"Some replicas on {joined(names)} may lack writes"
@@ -75,6 +77,12 @@ def check_replicas(assessment: Assessment) -> list[Finding]:
     if shortfall.have and _receiving_nodes(assessment) and not _absent_owners(assessment, ring):
         return []  # The replicas are missing only because they are moving.
     return [_shortfall_finding(assessment, ring, shortfall)]
+
+
+def _confirms_late(assessment: Assessment, name: NodeId) -> bool:
+    """Return whether a slow disk explains the hints for a node, which can then have every write."""
+    is_slow = assessment.diagnoses[name] == "slow-disk"
+    return is_slow or had_slowed_disk(assessment.view, name, assessment.now)
 
 
 def check_empty_cluster(assessment: Assessment) -> Iterator[Finding]:
