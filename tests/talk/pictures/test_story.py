@@ -169,6 +169,20 @@ async def test_forwarded_write_is_not_taken_for_the_next_write(architecture: str
 
 
 @pytest.mark.slow
+async def test_card_of_a_corrupt_record_is_not_blank() -> None:
+    steps = "write cart A n1\nsleep 1s\ncorrupt n2 cart\nsleep 1s\nhold\n"
+    cue = fenced("cue", f"start nodes=5 partitions=8\nsleep 2s\n{steps}")
+    scenes: list[SlideScene] = []
+    await check_deck(
+        read(fenced("live", "story key=cart") + cue),
+        SimulatedBackend(SEED),
+        lambda _report: None,
+        on_step=lambda talk: scenes.append(capture_slide_scene(talk)),
+    )
+    assert re.search(r"(?<!n2 )corrupt", body_text(scenes[-1]))
+
+
+@pytest.mark.slow
 def test_check_notices_a_write_without_arrows() -> None:
     step = steps_of(SPLIT)[3]
     assert not describe_missing_picture(step)
