@@ -151,7 +151,8 @@ def _labels_of(row: SequenceRow) -> tuple[str, ...]:
 def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning | None:
     payload = row.fact.payload
     if row.is_outdated:
-        return Meaning("outdated reply", count=row.copy_number)
+        code = "corrupt" if row.is_corrupt else ""
+        return Meaning("outdated reply", count=row.copy_number, code=code)
     if row.kind == "rejected commit" or row.kind == "late commit":
         return Meaning(row.kind)
     if not row.is_arrow and (row.copy_number or isinstance(payload, CopyStored)):
@@ -272,7 +273,7 @@ def _merge_copies(steps: tuple[Step, ...]) -> Iterator[Step]:
             if uncounted != rows[start:]:
                 rows[start:] = [
                     *uncounted,
-                    _copies_row(decision.nodes, verb, _outdated_nodes(steps)),
+                    _copies_row(decision.nodes, verb, _outdated_replies(steps)),
                 ]
             start, uncounted = len(rows) + 1, []
         elif not is_counted_copy(step.remark):
@@ -283,19 +284,22 @@ def _merge_copies(steps: tuple[Step, ...]) -> Iterator[Step]:
     return iter(rows)
 
 
-def _outdated_nodes(steps: Sequence[Step]) -> set[NodeId]:
+def _outdated_replies(steps: Sequence[Step]) -> dict[NodeId, Meaning]:
     replies = [(step.links[0].source, step.meaning) for step in steps if step.links]
     replies += [(step.remark.node, step.remark.meaning) for step in steps if step.remark]
-    return {node for node, meaning in replies if meaning and meaning.kind == "outdated reply"}
+    return {
+        node: meaning for node, meaning in replies if meaning and meaning.kind == "outdated reply"
+    }
 
 
-def _copies_row(nodes: Sequence[NodeId], verb: str, outdated: set[NodeId]) -> Step:
+def _copies_row(nodes: Sequence[NodeId], verb: str, outdated: dict[NodeId, Meaning]) -> Step:
     """Return marks without numbers, because the order of the columns isn't that of the count."""
     marks: list[Remark] = []
     for number, node in enumerate(nodes, 1):
         if node in outdated:
-            meaning = Meaning("outdated reply", count=number)
-            marks.append(Remark(node, ("outdated", "old"), "bad", meaning=meaning))
+            meaning = Meaning("outdated reply", count=number, code=outdated[node].code)
+            labels = ("corrupt", "bad") if meaning.code == "corrupt" else ("outdated", "old")
+            marks.append(Remark(node, labels, "bad", meaning=meaning))
         else:
             marks.append(Remark(node, (verb,), "good", meaning=Meaning("copy", count=number)))
     return Step(marks=tuple(marks))

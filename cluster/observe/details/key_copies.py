@@ -217,10 +217,20 @@ def snapshot_copies(snapshot: ClusterSnapshot, key: str) -> KeyCopies:
 
 
 def recent_repairs(view: ClusterView, now: int) -> list[DamagedRecord]:
-    """Return the corrupt records that have just been replaced, the latest repair last."""
+    """Return the corrupt records that have just been replaced, the latest repair last. A later
+    fault, or a later operation on the key, ends the interest in a repair.
+    """
     repaired = [each for each in view.damaged_records if each.repaired_at]
     recent = [each for each in repaired if now - each.repaired_at < REPAIR_US]
-    return sorted(recent, key=lambda each: each.repaired_at)
+    current = [each for each in recent if not _is_superseded(view, each)]
+    return sorted(current, key=lambda each: each.repaired_at)
+
+
+def _is_superseded(view: ClusterView, repaired: DamagedRecord) -> bool:
+    times = [mark.at for mark in view.marks if mark.kind == "fault"]
+    if view.followed.key == repaired.key:
+        times += view.followed.written_at, view.followed.read_at
+    return max(times, default=0) > repaired.replaced_at
 
 
 def _recent_arrivals(followed: FollowedKey, now: int) -> tuple[NodeId, ...]:

@@ -61,6 +61,13 @@ def describe_key_switch(chosen: KeyFollowed, *_context: object) -> Phrase | None
     return Phrase(key_switch_text(chosen.key, chosen.replaces)) if chosen.replaces else None
 
 
+def start_read(followed: FollowedKey, fact: Fact, started: OperationStarted) -> FollowedKey:
+    """Return the state after a node received a request. Only a client's get of the key counts."""
+    if started.kind != "get" or fact.causes or not is_about_key(started, followed.key):
+        return followed
+    return replace(followed, read_at=fact.at)
+
+
 def start_write(followed: FollowedKey, fact: Fact, started: OperationStarted) -> FollowedKey:
     """Return the state after a node received a request. Only a client's put of the key counts."""
     if started.kind != "put" or fact.causes or not followed.key:

@@ -17,7 +17,13 @@ class CopyRows:
     """Builds the rows of the copies that the coordinators of one operation counted."""
 
     def __init__(
-        self, count: QuorumCount, *, is_read: bool, is_absent: bool, outdated: Collection[NodeId]
+        self,
+        count: QuorumCount,
+        *,
+        is_read: bool,
+        is_absent: bool,
+        outdated: Collection[NodeId],
+        corrupt: Collection[NodeId],
     ) -> None:
         self._count = count
         self._is_read = is_read
@@ -25,6 +31,8 @@ class CopyRows:
         """Whether the read found no value."""
         self._outdated = outdated
         """The replicas whose replies lacked a version, according to the read's coordinator."""
+        self._corrupt = corrupt
+        """Those of them that had a corrupt record."""
 
     def own_copy(self, fact: Fact) -> SequenceRow:
         """Return the row in which a coordinator stores or reads its own copy."""
@@ -43,11 +51,15 @@ class CopyRows:
     def _marked_if_outdated(self, row: SequenceRow, replica: NodeId) -> SequenceRow:
         if replica not in self._outdated:
             return row
-        labels: tuple[str, ...] = ("outdated", "old")
+        word, short = "outdated", "old"
+        text = f"{replica} lacks a version that another node returned, so it is outdated."
+        if replica in self._corrupt:
+            word, short = "corrupt", "bad"
+            text = f"The record on {replica} is corrupt, so its reply has no value."
+        labels: tuple[str, ...] = (word, short)
         if row.copy_number:
             place = ordinal(row.copy_number)
-            labels = (f"{place} reply: outdated", f"{place}: outdated", f"{place}: old", "old")
-        text = f"{replica} lacks a version that another node returned, so it is outdated."
+            labels = (f"{place} reply: {word}", f"{place}: {word}", f"{place}: {short}", short)
         explanation = (row.explanation[0], text)
         return replace(
             row,
@@ -56,6 +68,7 @@ class CopyRows:
             is_dim=False,
             explanation=explanation,
             is_outdated=True,
+            is_corrupt=replica in self._corrupt,
             kind="plain",
         )
 

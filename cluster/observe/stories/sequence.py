@@ -69,7 +69,7 @@ from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.message_rates import message_family_of
 from cluster.observe.view.model import ClusterView
 from cluster.values.faults import Fault
-from cluster.values.key_names import key_label
+from cluster.values.key_names import is_about_key, key_label
 from cluster.values.members import Claim, MemberState, NodeId
 
 CLIENT: Final = NodeId("")
@@ -105,10 +105,13 @@ def sequence_diagram_of(
     architecture = node.architecture if node is not None else "masterless"
     polled = engine_info(view) is not None
     faults = disk_faults_during(trace, view)
+    corrupt = corrupt_replicas(trace, view)
     return _DIAGRAMS.get(
         trace,
-        (architecture, polled, values, tuple(faults.items())),
-        lambda: _with_disk_faults(_build_diagram(trace, architecture, polled, values), faults),
+        (architecture, polled, values, tuple(faults.items()), corrupt),
+        lambda: _with_disk_faults(
+            _build_diagram(trace, architecture, polled, values, corrupt), faults
+        ),
     )
 
 
@@ -149,12 +152,16 @@ def _label_as_stale_read(diagram: SequenceDiagram, read: KeyOperation) -> Sequen
 
 
 def _build_diagram(
-    trace: CausalTrace, architecture: ArchitectureName, is_external: bool, values: KnownValues
+    trace: CausalTrace,
+    architecture: ArchitectureName,
+    is_external: bool,
+    values: KnownValues,
+    corrupt: tuple[NodeId, ...],
 ) -> SequenceDiagram:
     if trace.subject == "accusation":
         rows, roles, hints = tuple(_failure_detection_rows(trace, is_external)), {}, {}
     else:
-        operation = _OperationRowBuilder(trace, architecture, values)
+        operation = _OperationRowBuilder(trace, architecture, values, corrupt)
         rows, roles = tuple(operation.build_rows()), operation.node_roles()
         hints = operation.hints
     participants = set(trace.participants)
@@ -172,6 +179,18 @@ def outdated_replicas(trace: CausalTrace) -> tuple[NodeId, ...]:
     """Return the replicas that a read found to be outdated, and therefore repaired."""
     payloads = (step.fact.payload for step in trace.steps) if operation_kind(trace) == "get" else ()
     return next((each.replicas for each in payloads if isinstance(each, ReadRepaired)), ())
+
+
+def corrupt_replicas(trace: CausalTrace, view: ClusterView) -> tuple[NodeId, ...]:
+    """Return the replicas that a read took to be outdated because their records were corrupt."""
+    corrupt = {
+        record.node
+        for record in view.damaged_records
+        if is_about_key(trace, record.key)
+        and record.began < trace.began
+        and not 0 < record.replaced_at < trace.began
+    }
+    return tuple(name for name in outdated_replicas(trace) if name in corrupt)
 
 
 def has_client_request(trace: CausalTrace) -> bool:
@@ -227,7 +246,11 @@ class _OperationRowBuilder:
     """Builds the rows of a client operation or of a background exchange."""
 
     def __init__(
-        self, trace: CausalTrace, architecture: ArchitectureName, values: KnownValues
+        self,
+        trace: CausalTrace,
+        architecture: ArchitectureName,
+        values: KnownValues,
+        corrupt: tuple[NodeId, ...],
     ) -> None:
         self._story = trace
         self._values = values
@@ -269,7 +292,11 @@ class _OperationRowBuilder:
                     pass
         self._is_absent = self._result is not None and self._result.outcome == "absent"
         self._copies = CopyRows(
-            self._count, is_read=is_read, is_absent=self._is_absent, outdated=self._outdated
+            self._count,
+            is_read=is_read,
+            is_absent=self._is_absent,
+            outdated=self._outdated,
+            corrupt=corrupt,
         )
 
     def node_roles(self) -> dict[NodeId, str]:
@@ -495,7 +522,7 @@ class _OperationRowBuilder:
                 )
             case ReadRepaired(replicas=replicas):
                 text = (
-                    f"The read found outdated data on {joined(replicas)}.",
+                    f"The read didn't get the newest version from {joined(replicas)}.",
                     f"{fact.node} sends the newest version.",
                 )
                 yield annotation_row(fact, "note", ("read repair",), "warn", "Read repair", *text)

@@ -54,6 +54,8 @@ class SequenceRow(Struct, frozen=True):
     """The node that has a counted copy, if only its coordinator reported that copy."""
     is_outdated: bool = False
     """Whether the row is a reply to a read that lacked a version."""
+    is_corrupt: bool = False
+    """Whether a corrupt record is the reason for `is_outdated`."""
     kind: RowKind = "plain"
     value_labels: tuple[str, ...] = ()
     """Those of the `labels` that end with the written value."""

@@ -23,5 +23,10 @@ class DamagedRecord(Struct, frozen=True, gc=False):
     repair: Arrival | None = None
     """The message that replaced the corrupt record, if the node reports it."""
 
+    @property
+    def replaced_at(self) -> int:
+        """The best known time of the repair, or 0."""
+        return self.repair.at if self.repair is not None else self.repaired_at
+
 
 DamagedRecords = tuple[DamagedRecord, ...]

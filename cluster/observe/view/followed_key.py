@@ -154,6 +154,8 @@ class FollowedKey(Struct, frozen=True, gc=False):
     earlier: EarlierKey | None = None
     clocks: WrongClocks = WrongClocks()
     """The corrections that have been applied to every `written_at` of these versions."""
+    read_at: int = 0
+    """The start of the latest traced read of the key, or 0 if there was none."""
 
 
 def includes(history: Context, other: Context) -> bool:

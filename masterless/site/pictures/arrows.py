@@ -55,7 +55,8 @@ def with_story_arrows(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
     is_read = scene.narration is not None and scene.narration.read is not None
     for step in _by_importance(_story_steps(scene), scene):
         label = first_fitting(step.labels, _LABEL_COLUMNS) or "".join(step.labels[-1:])
-        if step.meaning is not None and step.meaning.kind == "outdated reply":
+        meaning = step.meaning
+        if meaning is not None and meaning.kind == "outdated reply" and meaning.code != "corrupt":
             label = f"old {label}"
         for source, target, ending in step.links:
             # The wall already says that no message crosses it.

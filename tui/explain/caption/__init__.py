@@ -45,6 +45,7 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     values.refused_write,
     requests.failed,
     requests.read_repair,
+    requests.delayed_write,
     requests.hinted,
     values.waiting_write,
     values.mergeable_versions,

@@ -23,6 +23,7 @@ from tui.explain.caption.moment import (
     with_same_values,
 )
 from tui.explain.meaning import Meaning
+from tui.explain.pictures.key_repairs import READ_REPAIRS
 
 _TERM: Final = "checksum"
 _USUAL_REPAIR_US: Final = 2 * SECOND
@@ -150,19 +151,29 @@ def _repaired(moment: Moment, record: DamagedRecord) -> Caption:
         second = f"{_CARRIERS[repair.kind]} from {repair.sender} has replaced the record."
     elif repair is not None:
         second = f"{_CARRIERS[repair.kind]} has replaced the record."
-    elif master := _master_since(moment, record):
+    elif master := _master_of(moment, record):
         meaning = meaning._replace(about=master)
         second = f"The master, {master}, has sent it an intact record."
+    if repair is not None and _has_overtaken_read_repair(moment, record, repair.kind):
+        source = f" from {repair.sender}" if repair.sender else ""
+        second = f"{_CARRIERS[repair.kind]}{source} came before the read repair."
     wordings = [(first, second)]
     if repair is not None and repair.kind != "write":
         wordings.insert(0, (f"{first[:-1]}, so that replica didn't count.", second))
     return caption(_TERM, "good", *wordings).stating(meaning)
 
 
-def _master_since(moment: Moment, record: DamagedRecord) -> NodeId | None:
-    """Return the master from which a follower has its record, unless a later fault might have replaced it."""
+def _has_overtaken_read_repair(moment: Moment, record: DamagedRecord, kind: ArrivalKind) -> bool:
+    """Return whether the picture has a read repair of a record that another message has replaced."""
+    drawn = moment.drawn
+    if drawn is None or kind in READ_REPAIRS:
+        return False
+    return record.node in drawn.corrupt and is_about_key(drawn, record.key)
+
+
+def _master_of(moment: Moment, record: DamagedRecord) -> NodeId | None:
+    """Return the master from which a follower has its record."""
     masters = moment.assessment.masters
-    faults = (mark.at for mark in moment.view.marks if mark.kind == "fault")
-    if len(masters) != 1 or record.node in masters or max(faults, default=0) > record.repaired_at:
+    if len(masters) != 1 or record.node in masters:
         return None
     return masters[0]

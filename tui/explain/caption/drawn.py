@@ -6,8 +6,10 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from cluster.facts.node import HintStored, OperationFinished, OperationStarted
-from cluster.observe.stories.sequence import outdated_replicas
+from cluster.observe.stories.disk_rows import disk_faults_during
+from cluster.observe.stories.sequence import corrupt_replicas, outdated_replicas
 from cluster.observe.stories.story import CausalTrace, operation_kind, operation_result
+from cluster.observe.view.model import ClusterView
 from cluster.values.key_names import KeyName
 from cluster.values.members import NodeId
 from tui.explain.meaning import Meaning
@@ -33,13 +35,19 @@ class DrawnOperation(NamedTuple):
     result: OperationFinished | None
     outdated: tuple[NodeId, ...] = ()
     """The replicas that a read has repaired."""
+    corrupt: tuple[NodeId, ...] = ()
+    """Those of them that had a corrupt record."""
+    slow_disks: tuple[NodeId, ...] = ()
+    """The nodes whose commits an injected fault delayed during a write."""
 
     @property
     def is_sloppy(self) -> bool:
         return self.quorum is not None and self.quorum.kind == "sloppy quorum"
 
 
-def drawn_operation(trace: CausalTrace, steps: Sequence[Step]) -> DrawnOperation | None:
+def drawn_operation(
+    view: ClusterView, trace: CausalTrace, steps: Sequence[Step]
+) -> DrawnOperation | None:
     """Return the operation that the steps of a trace show, or None if they show something else."""
     if trace.subject != "operation":
         return None
@@ -57,6 +65,7 @@ def drawn_operation(trace: CausalTrace, steps: Sequence[Step]) -> DrawnOperation
         meaning = step.remark.meaning if step.remark is not None else None
         if meaning is not None and meaning.kind in ("quorum", "sloppy quorum"):
             quorum = meaning
+    faults = disk_faults_during(trace, view)
     return DrawnOperation(
         key=trace.key,
         key_name=trace.key_name,
@@ -70,4 +79,6 @@ def drawn_operation(trace: CausalTrace, steps: Sequence[Step]) -> DrawnOperation
         unobserved=tuple(dict.fromkeys(arrow.to for arrow in trace.arrows if arrow.is_unobserved)),
         result=operation_result(trace),
         outdated=outdated_replicas(trace),
+        corrupt=corrupt_replicas(trace, view),
+        slow_disks=tuple(name for name, fault in faults.items() if fault.commits == "late"),
     )

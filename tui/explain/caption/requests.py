@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from cluster.observe.details.short_values import shortened
 from cluster.observe.health.statements import sorted_nodes
 from cluster.values.members import NodeId
-from tui.explain.caption.moment import Caption, Moment, caption, names
+from tui.explain.caption.moment import Caption, Moment, caption, each_of, names
 from tui.explain.caption.values import REFUSALS, hint_caption, sloppy_quorum
 from tui.explain.meaning import Meaning
 
@@ -48,12 +48,42 @@ def read_repair(moment: Moment) -> Caption | None:
     if drawn is None or not drawn.outdated:
         return None
     second = "Sending the newest version is a read repair."
+    firsts = (
+        f"This read found {names(drawn.outdated)} outdated.",
+        "This read found an outdated replica.",
+    )
+    if drawn.corrupt:
+        firsts = (
+            f"This read met a corrupt record on {names(drawn.corrupt)}.",
+            "This read met a corrupt record.",
+        )
+    wordings = [(first, second) for first in firsts]
+    return caption("read repair", "warn", *wordings).stating(
+        Meaning("read repair", (drawn.entry,), drawn.outdated)
+    )
+
+
+def delayed_write(moment: Moment) -> Caption | None:
+    """Explain a write that couldn't reach its quorum on the replicas that have fast disks."""
+    drawn = moment.drawn
+    if drawn is None or drawn.quorum is None or not moment.is_masterless:
+        return None
+    slow = sorted_nodes(name for name in drawn.replicas if name in drawn.slow_disks)
+    if not slow or moment.assessment.is_split:
+        return None
+    term = "sloppy quorum" if drawn.is_sloppy else "quorum"
+    if awaited := [name for name in slow if name in drawn.quorum.nodes]:
+        second = f"This write had to wait for {names(awaited)} to reach a {term}."
+    elif drawn.is_sloppy:
+        second = "This write had to wait for a sloppy quorum."
+    else:
+        return None
     return caption(
-        "read repair",
+        term,
         "warn",
-        (f"This read found {names(drawn.outdated)} outdated.", second),
-        ("This read found an outdated replica.", second),
-    ).stating(Meaning("read repair", (drawn.entry,), drawn.outdated))
+        (f"{each_of(slow)} has a slow disk.", second),
+        ("A slow disk delays its node's ack.", f"This write had to wait for a {term}."),
+    ).stating(Meaning("fault", tuple(slow), code="slow disk"), drawn.quorum)
 
 
 def hinted(moment: Moment) -> Caption | None:

@@ -24,7 +24,7 @@ ENTRIES: Final = (
     E(("hint for",), "The node stores the key although it is not one of the key's replicas.", screens=_KEY),
     E(("outdated", "no value"),
       "This node lacks a write. Hinted handoff, read repair or anti-entropy will deliver it.", screens=_KEY),
-    E(("checksum", "bad checksum", "corrupt", "repaired"),
+    E(("checksum", "bad checksum", "corrupt", "damaged", "repaired"),
       "Each record has a checksum. If it is wrong, the node fetches the record from another replica.", screens=_KEY),
     E(("timestamp", "stamped"),
       "The time of a write, by the clock of the node that gave it a version. It doesn't order plain values.",

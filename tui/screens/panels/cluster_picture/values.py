@@ -61,7 +61,7 @@ def stored_value(copy: NodeCopy) -> StoredValue:
     if copy.state == "missing":
         notes = ("replica",)
     elif copy.state == "corrupt":
-        notes = ("bad checksum", "checksum")
+        notes = ("bad checksum", "damaged")
     elif copy.is_unconfirmed:
         kind, notes = "unconfirmed", (copy.label, "unacked")
     elif kind == "outdated" and not (copy.is_replica or copy.last_known):
