@@ -80,6 +80,13 @@ def test_read_repair_of_a_full_disk_is_not_reported_as_done() -> None:
     assert text == "started a read repair of cart on n2"
 
 
+def test_hint_that_a_full_disk_rejects_is_not_reported_as_stored() -> None:
+    cluster = cluster_with_cart().run("fill-disk n2", "fill-disk n3", "fill-disk n4", 1)
+    send(cluster, "put", "n1", "B")
+    hints = [line for line in cluster.view.events if line.text.startswith("stored a hint")]
+    assert {line.node for line in hints}.isdisjoint({"n2", "n3", "n4"})
+
+
 def test_banner_follows_injected_slow_disks_at_once() -> None:
     cluster = cluster_with_cart(answers_per_s=30)
     for command, sentence in [
