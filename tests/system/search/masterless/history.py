@@ -147,7 +147,7 @@ class MasterlessHistory(KeyHistory):
         causes = {loss.cause for loss in self.faults.losses}
         is_exceeded = len(lost) >= self.options.write_quorum or self._has_drained_only_to(lost)
         if is_exceeded or "rollback" in causes:
-            self._end_guarantees()
+            self.end_guarantees()
             self.is_silence_allowed |= not causes.isdisjoint(("forget", "rollback"))
 
     def _has_drained_only_to(self, names: set[str]) -> bool:
@@ -162,10 +162,10 @@ class MasterlessHistory(KeyHistory):
         """Handle a node with wrong options that serves, which the manual allows while it is alone."""
         is_served = isinstance(reply.response, ReadResponse | WriteResponse)
         if is_served and self.has_wrong_options(step):
-            self._end_guarantees()
+            self.end_guarantees()
             self.is_silence_allowed = True
 
-    def _end_guarantees(self) -> None:
+    def end_guarantees(self) -> None:
         """Stop the checks of the data. The cluster must still converge."""
         self.has_guarantees = False
         for invariant in list(self.invariants):

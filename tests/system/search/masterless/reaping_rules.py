@@ -9,7 +9,7 @@ import msgspec
 
 from cluster.protocol.effects import DiskWrite, DropRecord, PutMeta, PutRecord
 from cluster.protocol.inputs import Booted, TimerFired
-from cluster.protocol.messages import ReapAnswer, ReapAsk, ReapCommit
+from cluster.protocol.messages import FetchPage, ReapAnswer, ReapAsk, ReapCommit
 from cluster.protocol.records.versions import Versions, has_value, join_contexts, same_versions
 from cluster.protocol.store.tombstones import REAPED_KEYS_BLOB, _ReapedKey
 from cluster.sim.hosts import Host
@@ -168,8 +168,21 @@ class ReapingRules:
             )
 
     def _on_record(self, step: Step, write: PutRecord) -> None:
-        if step.host.disk not in self._history.faults.forgotten_disks:
-            self._check_no_deleted_value(step.name, write.key, write.record.versions)
+        if step.host.disk in self._history.faults.forgotten_disks:
+            return
+        is_deleted = _has_value_within(write.record.versions, self._reaped[write.key])
+        if is_deleted and self._has_joined_forgotten_node(step):
+            self._history.end_guarantees()
+        self._check_no_deleted_value(step.name, write.key, write.record.versions)
+
+    def _has_joined_forgotten_node(self, step: Step) -> bool:
+        """Return whether a node fetches from a forgotten disk, before it has learned of the `forget`."""
+        if type(step.cause) is not FetchPage:
+            return False
+        is_forgotten = (
+            self._history.world.host(step.sender).disk in self._history.faults.forgotten_disks
+        )
+        return is_forgotten and not step.host.node.members.claims[step.sender].is_forcibly_removed
 
     def _check_no_deleted_value(self, name: str, key: bytes, versions: Versions) -> None:
         self._require(
