@@ -459,7 +459,7 @@ KEYS: Final[tuple[Key, ...]] = (
     Key("isolate", ("i",), "i", _isolate_label, "Cut or heal all links of the selected node", _dispatch_fault, 2,
         _NODES, _is_selected_running),
     Key("add", ("a",), "a", "add a node", "Add a node to the cluster", _dispatch_fault, 3, _NODES),
-    Key("undo", ("u",), "u", _undo_label, "Heal cut links, or else undo the last fault, restart, drain or added node", _dispatch_fault, 2, _NODES,
+    Key("undo", ("u",), "u", _undo_label, "Heal cut links, or else end the last fault or drain, or remove the added node", _dispatch_fault, 2, _NODES,
         _can_undo, command="undo"),
     Key("run", ("enter",), "enter", "run", "Run the selected schedule", rank=0, screens=("compare",),
         elsewhere="node", remote=False, command="play", typed_help="Run the selected schedule on Compare"),

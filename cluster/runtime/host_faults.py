@@ -27,8 +27,9 @@ class HostFaults:
 
     def set(self, kind: FaultKind, amount: int | None) -> None:
         """Inject a fault with an amount in milliseconds, or end it if `amount` is None."""
-        if not is_in_range(FAULTS[kind], amount or 0):
-            raise FaultError(f"the amount of a {kind} fault is out of range")
+        row = FAULTS[kind]
+        if not is_in_range(row, amount or 0) or (row.amount_max and amount == 0):
+            raise FaultError(f"the amount_ms of a {kind} fault is missing or out of range")
         match kind:
             case "full disk":
                 self._store.health.is_filled = amount is not None

@@ -181,8 +181,13 @@ def _apply_link_fault(node: ServedNode, parsed: _Fault) -> ActiveFaultDescriptio
 
 def _apply_host_fault(node: ServedNode, parsed: _Fault) -> ActiveFaultDescriptions:
     is_host_fault = FAULTS[parsed.kind].affects_host or parsed.kind == "corrupt"
-    if not is_host_fault or node.host_faults is None:
+    if not is_host_fault:
         raise HttpError(400, "bad order", f"a node cannot apply the {parsed.kind} fault to itself")
+    if node.host_faults is None:
+        detail = f"only a temporary node of a demo accepts the {parsed.kind} fault"
+        raise HttpError(400, "bad order", detail)
+    if parsed.kind == "corrupt" and parsed.ends:
+        raise HttpError(400, "bad fault", "a corruption has no end, so omit `ends`")
     if parsed.kind != "corrupt":
         node.host_faults.set(parsed.kind, None if parsed.ends else parsed.amount_ms)
     elif not node.host_faults.try_corrupt(parsed.key.encode()):

@@ -133,7 +133,20 @@ async def test_corrupt_record_is_repaired_after_a_read(nodes) -> None:
             await asyncio.sleep(0.01)
 
 
-@pytest.mark.parametrize("is_demo", [True, False], ids=["demo with --data", "LocalCluster"])
+async def test_request_that_would_have_no_effect_is_rejected() -> None:
+    lab = await started_lab(LabOptions(nodes=1, is_demo=True))
+    try:
+        client = LocalApiClient(lab.nodes.get("n1").http_address)
+        await client.put("cart", b"tea")
+        for kind, fields in (("slow disk", {}), ("corrupt", {"key": "cart", "ends": True})):
+            with pytest.raises(HttpApiError) as raised:
+                await client.inject_fault(kind, **fields)
+            assert raised.value.status == 400
+    finally:
+        await lab.stop()
+
+
+@pytest.mark.parametrize("is_demo", [True, False], ids=["demo with kept data", "LocalCluster"])
 async def test_node_with_other_data_refuses_even_with_allow_faults(is_demo, tmp_path: Path) -> None:
     lab = await started_lab(LabOptions(nodes=1, is_demo=is_demo, data=str(tmp_path) * is_demo))
     try:
