@@ -99,6 +99,8 @@ class Disk:
         self.is_original = True
         """Whether the disk passes for an original. A file copy does only after its first commit."""
         self.full = False
+        self.names_cause = False
+        """Whether a full disk reports a lack of space. Otherwise, it stands for any failing disk."""
         self.sync_us: tuple[int, int] = SYNC_US
         self.durable = DiskTables()
         self._visible = self.durable

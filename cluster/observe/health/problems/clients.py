@@ -32,6 +32,7 @@ from cluster.observe.state.nodes.service import has_wrong_options, is_waiting_to
 from cluster.observe.state.system import is_inspected
 from cluster.observe.view.format import counted, joined, singular_or_plural
 from cluster.observe.view.memo import IdentityCache
+from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import RECENT_US
@@ -304,11 +305,15 @@ def _partial_outage(
 
 
 def _do_only_full_disks_stop_writes(assessment: Assessment) -> bool:
-    """Return whether deletes still succeed, as do the writes that fit into a page in use."""
+    """Return whether deletes still succeed, as do the writes that fit into a page in use. A disk that
+    was filled on purpose rejects those too.
+    """
     failed = assessment.nodes_with(*FAILED_DISK)
     if not failed or assessment.most_unreadable:
         return False
-    return all(assessment.view.nodes[name].disk_full for name in failed)
+    faults = assessment.view.casebook.lives.host_faults
+    filled = {fault.subject for fault in faults if FAULTS[fault.kind].commits == "rejected"}
+    return all(assessment.view.nodes[name].disk_full and name not in filled for name in failed)
 
 
 def _effect_without_outage(

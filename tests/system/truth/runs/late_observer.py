@@ -83,6 +83,7 @@ class LateObserver:
                 sides = set(names), set(self.simulation.nodes).difference(names)
                 self.split_sides += [SplitSide(self.now, 0, side) for side in sides]
             elif method == "heal":
+                self.world.network.heal()  # A test can also have impaired the links directly.
                 self.split_sides = [s._replace(ended=s.ended or self.now) for s in self.split_sides]
             elif method in _REPAIRS:
                 self.record_stop(names[0])

@@ -35,6 +35,7 @@ class OpenObserver(LateObserver):
 
     def __init__(self, schedule: Schedule, *, delay_ms: int = _DELAY_MS) -> None:
         super().__init__(schedule._replace(steps=()))
+        self.world.watchers.append(self._record_exit)
         self._delay_ms = delay_ms
         self._rules = {name: TransportFaults(Random(0)) for name in self.world.hosts}
         self._delivery, self._delivered = Delivery(self.world), len(self._facts)
@@ -74,8 +75,11 @@ class OpenObserver(LateObserver):
 
     def kill(self, name: NodeId) -> None:
         self.play([("kill", name)])
-        host = self.world.host(name)
-        self.world.emit(ProcessObserved(name, "gone", 0, host.http_address))  # It ends the stream.
+
+    def _record_exit(self, fact: Fact) -> None:
+        """Keep the simulator's report of an exit, because it ends the node's stream."""
+        if isinstance(fact.payload, ProcessObserved) and fact.payload.state == "gone":
+            self._record(fact)
 
     def leave(self, name: NodeId) -> None:
         """Stop a node as SIGTERM does. A node that can't move its data away is killed."""
