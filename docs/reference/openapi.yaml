@@ -399,6 +399,16 @@ paths:
           the key doesn't exist.
         schema:
           type: string
+      - name: X-Masterless-Trace
+        in: header
+        required: false
+        description: The value 1 requests a trace of the operation for the dashboard's Messages tab. A node traces
+          up to 10 such requests per second. The value 0 excludes the operation from sampling.
+        schema:
+          type: string
+          enum:
+          - '0'
+          - '1'
       - name: X-Masterless-Write-Id
         in: header
         required: false
@@ -532,6 +542,16 @@ paths:
           the key doesn't exist.
         schema:
           type: string
+      - name: X-Masterless-Trace
+        in: header
+        required: false
+        description: The value 1 requests a trace of the operation for the dashboard's Messages tab. A node traces
+          up to 10 such requests per second. The value 0 excludes the operation from sampling.
+        schema:
+          type: string
+          enum:
+          - '0'
+          - '1'
       - name: X-Masterless-Write-Id
         in: header
         required: false

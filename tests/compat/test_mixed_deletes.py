@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+from itertools import product
 from pathlib import Path
 from typing import get_args
 
@@ -9,6 +11,7 @@ import pytest
 
 from cluster.client.protocol import WRITE_ID_HEADER
 from cluster.client.results import CONTEXT_HEADER
+from cluster.client.tracing import TRACE_HEADER
 from cluster.config import ORDERED_ARCHITECTURES, ArchitectureName
 from masterless import Client, RequestError
 from tests.compat.release_nodes import Nodes, nodes_in, source
@@ -22,9 +25,9 @@ def is_ready(nodes: Nodes, name: str) -> bool:
     return nodes.node(name).get("/healthz?ready=1")[0] == 200
 
 
-def start(nodes: Nodes, architecture: str, programs: dict[str, Path]) -> None:
+def start(nodes: Nodes, architecture: str, programs: dict[str, Path], *extra: str) -> None:
     """Start the nodes. n3 starts last, so that it never becomes the master."""
-    options = ["--partitions", "8", "--architecture", architecture]
+    options = ["--partitions", "8", "--architecture", architecture, *extra]
     if architecture != "masterless":
         options += ["--founders", ",".join(NAMES)]
     for group in (("n1", "n2"), ("n3",)):
@@ -96,3 +99,23 @@ def test_outdated_context_fails_wherever_the_nodes_can_check_it(
                     client.put("k", "text")
                 assert raised.value.code == "does not fit"
                 client.put("k", "text", replace=True)
+
+
+@pytest.mark.parametrize("architecture", get_args(ArchitectureName))
+@pytest.mark.parametrize("upgraded", [("n1", "n2"), ("n3",)], ids="+".join)
+def test_traced_deletes_and_updates_cross_releases(
+    architecture: str, upgraded: tuple[str, ...], tmp_path: Path
+) -> None:
+    """Each key has one replica, so most requests travel to another node as a whole."""
+    before = source(LATEST_RELEASE, tmp_path / "release")
+    traced = {TRACE_HEADER: "1"}
+    with nodes_in(tmp_path) as nodes:
+        programs = {name: ROOT if name in upgraded else before for name in NAMES}
+        start(nodes, architecture, programs, "--replicas", "1")
+        for name, key in product(NAMES, "abcdef"):
+            node = nodes.node(name)
+            status = node.send("POST", f"/kv/{key}?type=counter", b'{"add": 5}', traced)[0]
+            assert status in (200, 201)
+            assert json.loads(node.get(f"/kv/{key}")[1])["value"] == 5
+            assert node.send("DELETE", f"/kv/{key}", None, traced)[0] == 200
+            assert node.get(f"/kv/{key}")[0] == 404

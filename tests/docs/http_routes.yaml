@@ -81,7 +81,7 @@ operations:
       Without a context, the node reads the key and deletes the values that it finds. With a context, the request deletes the values that the context covers.
       An empty context deletes nothing. A request that has a write ID, but neither the context header nor a condition, returns 400 if the key has a value.
       Unless you send the context of a read, the node returns 503 if the key might exist on unreachable nodes or in a lost partition, even if a read would return 404.
-    parameters: [key, w, pw, X-Masterless-Context, X-Masterless-Replaceable, If-Match, If-None-Match, X-Masterless-Write-Id, X-Masterless-Repeat]
+    parameters: [key, w, pw, X-Masterless-Context, X-Masterless-Replaceable, If-Match, If-None-Match, X-Masterless-Trace, X-Masterless-Write-Id, X-Masterless-Repeat]
     responses:
       200: {<<: *written, text: "A quorum of replicas has stored the deletion. If `siblings` is not 0, the key still has a value."}
     errors: [bad key, empty key, key too long, bad number, quorum fixed, quorum too large, reserved key, changed, no conditions, no quorum, not known, quorum not reached, no master, leaving, rejoining, wrong options, unknown]
@@ -93,7 +93,7 @@ operations:
       so after an unknown outcome a counter can be wrong by the amount of that update. The node reads the key before a removal, and returns 503
       if that read misses its quorum, even with `w=1`. It also reads a register before setting it. If that read fails, the register can have several values.
       A `PUT` with the context of a read replaces a CRDT value.
-    parameters: [key, type, w, pw, If-Match, If-None-Match, X-Masterless-Write-Id, X-Masterless-Repeat]
+    parameters: [key, type, w, pw, If-Match, If-None-Match, X-Masterless-Trace, X-Masterless-Write-Id, X-Masterless-Repeat]
     body:
       text: 'The request body is a JSON object that describes the update, such as `{"add": 5}` for a counter.'
       schema: Update

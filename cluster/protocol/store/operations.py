@@ -301,11 +301,10 @@ class OpenOperations:
         A client can ask for tracing, subject to a rate limit, or opt out. If the client does
         neither, requests are sampled.
         """
-        requested = request.trace if isinstance(request, (PutRequest, GetRequest)) else None
-        if requested is False:
+        if request.trace is False:
             return False, False
         recent, now = self._requested_traces, self._out.now
-        if requested and (len(recent) < REQUESTED_TRACES_PER_S or now - recent[0] >= 1_000_000):
+        if request.trace and (len(recent) < REQUESTED_TRACES_PER_S or now - recent[0] >= 1_000_000):
             recent.append(now)
             return True, False
         return self._out.try_use_trace_budget(MESSAGES_PER_OPERATION), True

@@ -5,6 +5,7 @@ from __future__ import annotations
 from unittest.mock import ANY
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
 from cluster.facts.node import OperationFinished, OperationStarted
@@ -175,6 +176,16 @@ def test_client_can_opt_out_of_tracing():
     node = ScriptedNode()
     node.ask(PutRequest(KEY, b"", w=1, trace=False))
     assert node.facts(OperationStarted) == node.facts(OperationFinished) == []
+
+
+@pytest.mark.parametrize("trace", [True, False])
+@pytest.mark.parametrize(
+    "write", [DeleteRequest(KEY, OLD.context, w=1), UpdateRequest(KEY, CounterAdd(1), w=1)]
+)
+def test_client_decides_whether_a_delete_or_an_update_is_traced(write, trace):
+    node = ScriptedNode(observe={"traced_messages_per_s": 0}) if trace else ScriptedNode()
+    node.ask(replace(write, trace=trace))
+    assert len(node.facts(OperationStarted)) == int(trace)
 
 
 def test_trace_reports_the_outcome_and_the_live_siblings():
