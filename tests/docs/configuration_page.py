@@ -102,7 +102,7 @@ A profile is a complete set of node parameters. Select one with `--profile`.
 - The `lan` profile is for real networks. It tolerates longer delays, so it detects failures more slowly. Its
   membership parameters follow the LAN defaults of HashiCorp's memberlist library.
 - The `lesson` profile is the `demo` profile for the nodes of [the tutorial](../guide/tutorial.md). Its suspicion timeout is
-  6 to 7 seconds, and it keeps dead nodes on the ring and hints on disk for a year.
+  6 to 7 seconds, and it keeps dead nodes on the ring and hints on disk for a year. It purges a tombstone after 5 seconds.
 
 `local` and `lan` never [remove a member](../concepts/membership.md#stopping-leaving-and-removal), and no profile removes a node that was stopped with a signal.
 

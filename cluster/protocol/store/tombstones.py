@@ -105,8 +105,8 @@ class ReapedKeys:
     in a page of a transfer. If the key has no record, such a write is reduced to the versions that
     the delete didn't cover. A new record of the key starts from the entry's context.
 
-    An entry expires after one more grace period. A message that arrives after that would have had
-    to wait in its sender for longer than `tombstone_grace_us` after the sender confirmed.
+    An entry expires after one more grace period, or after `seal_min_us` if that is longer. A message
+    that arrives later would have had to wait in its sender for that long after the sender confirmed.
 
     A node stores at most `seals_max` entries. When it is full, it doesn't confirm, and the
     tombstone stays.
@@ -134,7 +134,7 @@ class ReapedKeys:
         The entry keeps only the receipts of repeated writes, because no other write has an attempt
         that could still arrive.
         """
-        until = self._out.now + self._config.tombstone_grace_us
+        until = self._out.now + max(self._config.tombstone_grace_us, self._config.seal_min_us)
         repeated = {receipt.write for receipt in deleted.receipts if receipt.repeated}
         receipts = tuple(receipt for receipt in deleted.receipts if receipt.write in repeated)
         closes = tuple(sibling for sibling in deleted.siblings if sibling.content_type)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
-from cluster.config import DEMO
+from cluster.config import DEMO, LESSON, SECOND
 from cluster.facts.node import ReapingWaited
 from cluster.protocol.messages import (
     GetRequest,
@@ -222,6 +222,18 @@ def test_late_write_is_filtered_across_a_restart_for_one_grace_period():
     node.now = expiry
     node.fire("reap")
     assert node.core.reaped_keys.last_versions(0, KEY) == EMPTY
+
+
+def test_lesson_reaps_sooner_but_rejects_a_late_write_for_as_long():
+    node = with_tombstones(KEY, **asdict(LESSON.reap))
+    node.now = START + 9 * SECOND - LESSON.reap.period_us
+    number = propose(node).number
+    for sender in (B, C):
+        node.receive(sender, ReapAnswer(number, (0,), ()))
+    node.now += GRACE_US - 2 * LESSON.reap.period_us
+    node.fire("reap")
+    node.store(OLD)
+    assert node.stored() == EMPTY
 
 
 def test_new_record_of_a_reaped_key_supersedes_the_deleted_versions():
