@@ -55,8 +55,8 @@ class ReadResult(KeyResult):
 
     @property
     def values(self) -> tuple[bytes, ...]:
-        """All values of the key. There are none if the key is absent, and several after concurrent
-        writes.
+        """The different values of the key. There are none if the key is absent, and several after
+        concurrent writes.
         """
         status, _, body = self.response
         if status == 404:
@@ -69,6 +69,18 @@ class ReadResult(KeyResult):
         if self.type is not None:
             return (json.dumps(parse_json(body)["value"], ensure_ascii=False).encode(),)
         return (body,)
+
+    @property
+    def sibling_values(self) -> tuple[bytes, ...]:
+        """The value of each sibling. Unlike `values`, it repeats a value that several concurrent
+        writes have stored, as when two clients each read 0 and write 1.
+        """
+        values = self.values
+        proof = parse_json(self.response.header(PROOF_HEADER) or "{}")
+        counts = proof.get("sibling_counts", [1] * len(values))
+        return tuple(
+            value for value, count in zip(values, counts, strict=True) for _ in range(count)
+        )
 
     @property
     def value(self) -> bytes | None:

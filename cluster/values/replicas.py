@@ -71,6 +71,16 @@ class Arrival(Struct, frozen=True, gc=False):
     after: tuple[tuple[str, int], ...]
 
 
+class MergedValue(Struct, frozen=True):
+    """The typed value that a read of one replica returns, which is the merge of its siblings."""
+
+    kind: TypeName
+    value: str
+    """The start of the value as text, in the form that a typed sibling has."""
+    subtotals: dict[str, int] = {}
+    """For a counter, the sum of the increments that each node has coordinated."""
+
+
 class ReplicaJson(Struct, frozen=True):
     """One node's replica of a key, as `GET /kv/KEY?here=1` returns it."""
 
@@ -87,6 +97,10 @@ class ReplicaJson(Struct, frozen=True):
     """
     corrupt: bool = False
     """Whether the node has a record whose checksum is wrong. Such a record has no siblings."""
+    merged: MergedValue | None = None
+    """None for plain values, for values that an observer withholds, and from earlier releases."""
+    discarded: tuple[tuple[str, int], ...] = ()
+    """The actor and the counter of each sibling that loses under last-write-wins."""
 
     @property
     def version_ids(self) -> tuple[tuple[str, int], ...]:

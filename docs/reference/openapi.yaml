@@ -12,8 +12,8 @@ paths:
       operationId: readKey
       summary: Read a key.
       description: The node reads the key from a quorum of replicas. A CRDT value is returned as a JSON object with
-        `type` and `value`. Equal siblings are returned once, and a deletion that is concurrent with a value is
-        omitted.
+        `type` and `value`. Equal siblings are returned once, and `X-Masterless-Proof` counts them. A deletion that
+        is concurrent with a value is omitted.
       security:
       - token:
         - read
@@ -50,7 +50,9 @@ paths:
           200 even if the node has no record. You can't combine this parameter with `r` or `pr`. `hints_for` lists
           the nodes to which this node still has to deliver the key. `arrivals` lists the key's last four writes
           and four repairs, and is null in `failover` and `majority`. `corrupt` is true if the record's checksum
-          is wrong. Such a record has no siblings, and this request doesn't start its repair.
+          is wrong. Such a record has no siblings, and this request doesn't start its repair. For a typed value,
+          `merged` has the `kind` and the start of the `value` that a read of this record returns, and a counter's
+          `subtotals` by node. `discarded` lists the actor and the counter of each sibling that loses under last-write-wins.
         schema:
           type: string
           enum:
@@ -1554,7 +1556,7 @@ components:
     X-Masterless-Proof:
       description: A JSON object with the `outcome`, the `replicas` that responded, and the number of those that
         own the key (`primaries`). If a key wasn't found, `out_of_reach` lists unreachable nodes that might have
-        it.
+        it. If a read finds equal siblings, `sibling_counts` has the number of siblings of each returned value.
       schema:
         type: string
     X-Masterless-Type:

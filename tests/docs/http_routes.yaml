@@ -10,7 +10,7 @@ parameters:
   pr: {in: query, type: quorum, text: "The number of responses that must come from the key's own replicas rather than from fallback nodes."}
   w: {in: query, type: quorum, text: "The number of replicas that must store the write on disk (default: 2)."}
   pw: {in: query, type: quorum, text: "The number of acknowledgements that must come from the key's own replicas rather than from fallback nodes."}
-  here: {in: query, values: ["1", "full"], text: "Returns this node's local record as JSON without contacting other nodes. `1` truncates each value to 256 bytes. `full` returns whole values in base64, and typed values as JSON text. The status is 200 even if the node has no record. You can't combine this parameter with `r` or `pr`. `hints_for` lists the nodes to which this node still has to deliver the key. `arrivals` lists the key's last four writes and four repairs, and is null in `failover` and `majority`. `corrupt` is true if the record's checksum is wrong. Such a record has no siblings, and this request doesn't start its repair."}
+  here: {in: query, values: ["1", "full"], text: "Returns this node's local record as JSON without contacting other nodes. `1` truncates each value to 256 bytes. `full` returns whole values in base64, and typed values as JSON text. The status is 200 even if the node has no record. You can't combine this parameter with `r` or `pr`. `hints_for` lists the nodes to which this node still has to deliver the key. `arrivals` lists the key's last four writes and four repairs, and is null in `failover` and `majority`. `corrupt` is true if the record's checksum is wrong. Such a record has no siblings, and this request doesn't start its repair. For a typed value, `merged` has the `kind` and the start of the `value` that a read of this record returns, and a counter's `subtotals` by node. `discarded` lists the actor and the counter of each sibling that loses under last-write-wins."}
   prefix: {in: query, text: "The start of the keys to return, percent-encoded. The records of rooms match only a prefix that starts with `room/`."}
   partition: {in: query, text: "The partition at which the page starts, from `next` (default: 0)."}
   after: {in: query, text: "The key after which the page starts, from `next`."}
@@ -34,7 +34,7 @@ parameters:
 
 headers:
   X-Masterless-Context: The causal context of the key. Send it with your next write to replace the values that you have read. It has at most 1,600 characters. If the entries of all siblings don't fit, a write replaces only some of them, and the next read and write replace more.
-  X-Masterless-Proof: A JSON object with the `outcome`, the `replicas` that responded, and the number of those that own the key (`primaries`). If a key wasn't found, `out_of_reach` lists unreachable nodes that might have it.
+  X-Masterless-Proof: A JSON object with the `outcome`, the `replicas` that responded, and the number of those that own the key (`primaries`). If a key wasn't found, `out_of_reach` lists unreachable nodes that might have it. If a read finds equal siblings, `sibling_counts` has the number of siblings of each returned value.
   X-Masterless-Type: The CRDT type of the value. The header is absent for other values.
   ETag: The causal context in double quotes, for use in conditional requests. The 404 response for a deleted key also has an ETag.
   X-Masterless-Room-Node: The name of the node that runs the room.
@@ -46,7 +46,7 @@ operations:
     summary: Read a key.
     text: >-
       The node reads the key from a quorum of replicas. A CRDT value is returned as a JSON object with `type` and `value`.
-      Equal siblings are returned once, and a deletion that is concurrent with a value is omitted.
+      Equal siblings are returned once, and `X-Masterless-Proof` counts them. A deletion that is concurrent with a value is omitted.
     parameters: [key, r, pr, here, If-Match, If-None-Match, X-Masterless-Trace]
     responses:
       200:

@@ -205,7 +205,7 @@ UNLISTED = {
     "quiz.TEXT_CHARS_MAX",
     "router.SURVEYS_MAX",
     "routes_kv.QUORUM_MAX",
-    "routes_kv.SHOWN_BYTES_MAX",
+    "merged_values.SHOWN_BYTES_MAX",
     "versions.UNSEEN_COUNTER_MAX",
 }
 """Limits that ordinary use doesn't reach, or that another page of the reference states."""

@@ -311,7 +311,7 @@ def _count_nodes(sides: Sides) -> int:
 def without_user_values(record: ReplicaJson) -> ReplicaJson:
     """Return a record in which other clients' values have only their version, kind and size."""
     siblings = (each if is_own_value(each) else replace(each, value="") for each in record.siblings)
-    return replace(record, siblings=tuple(siblings))
+    return replace(record, siblings=tuple(siblings), merged=None)
 
 
 def is_own_value(sibling: SiblingJson) -> bool:

@@ -63,7 +63,7 @@ def audit_report(key: str, records: Mapping[NodeId, ReplicaJson]) -> DisksAudite
     for name, record in records.items():
         if record.context or record.siblings or record.corrupt:
             versions = tuple(replace(each, value="", room=None) for each in record.siblings)
-            stored.append(replace(record, node=name, siblings=versions, hints_for=()))
+            stored.append(replace(record, node=name, siblings=versions, hints_for=(), merged=None))
         else:
             empty.append(name)
     return DisksAudited(key, tuple(stored), tuple(empty))

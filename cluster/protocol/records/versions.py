@@ -275,6 +275,12 @@ def live_siblings(versions: Versions) -> tuple[Sibling, ...]:
     return tuple(sorted(values.values(), key=_dot_of))
 
 
+def count_equal_siblings(versions: Versions, sibling: Sibling) -> int:
+    """Return the number of siblings for which one of the `live_siblings` stands."""
+    content = sibling.value, sibling.content_type
+    return sum((each.value, each.content_type) == content for each in versions.siblings)
+
+
 def has_value(versions: Versions) -> bool:
     """Return whether any sibling is a live value instead of a tombstone."""
     for sibling in versions.siblings:  # noqa: SIM110  # `any` makes a generator, in every read

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-import json
 from typing import Final
 
 from cluster.protocol import messages as m
-from cluster.protocol.records.typed_records import type_and_value
-from cluster.protocol.records.versions import Versions, live_siblings, node_of_actor
+from cluster.protocol.records.crdt import type_name
+from cluster.protocol.records.merged_values import merged_value, reported_text
+from cluster.protocol.records.typed_records import decode_crdt_state
+from cluster.protocol.records.versions import Sibling, Versions, node_of_actor
 from cluster.sim.stepping.steps import MessageKind
 from cluster.values.key_names import format_key, name_of_key
 from cluster.values.members import MemberState
+from cluster.values.typed_text import subtotals_text, typed_text
 
 _KINDS: Final[dict[type, MessageKind]] = {
     m.Forward: "forward", m.Relay: "forward", m.Forwarded: "result", m.Relayed: "result",
@@ -35,9 +37,22 @@ def message_key(body: object) -> bytes:
 
 def display_values(versions: Versions) -> tuple[str, ...]:
     """Return the values of a key for display, one for each sibling."""
-    if (typed := type_and_value(versions)) is not None:
-        return (format_key(json.dumps(typed[1], ensure_ascii=False).encode()),)
-    return tuple(format_key(s.value or b"") or '""' for s in live_siblings(versions))
+    if (merged := merged_value(versions)) is not None:
+        return (format_key(typed_text(merged.kind, merged.value).encode()),)
+    return tuple(_sibling_text(each) for each in versions.siblings if each.value is not None)
+
+
+def _sibling_text(sibling: Sibling) -> str:
+    value = sibling.value or b""
+    if (state := decode_crdt_state(sibling)) is not None:
+        value = typed_text(type_name(state), reported_text(state)).encode()
+    return format_key(value) or '""'
+
+
+def format_subtotals(versions: Versions) -> str:
+    """Return the subtotals of a counter, or an empty string for any other value."""
+    merged = merged_value(versions)
+    return subtotals_text(merged.subtotals) if merged is not None and merged.subtotals else ""
 
 
 def format_values(versions: Versions) -> str:
@@ -121,6 +136,7 @@ def message_fields(body: object) -> tuple[tuple[str, str], ...]:
     fields = {
         "key": name_of_key(message_key(body)).label,
         "value": format_values(versions) if versions else format_key(getattr(body, "value", b"")),
+        "subtotals": format_subtotals(versions) if versions else "",
         "version": format_version_vector(versions) if versions else "",
         "hint for": getattr(body, "hint_for", ""),
         "term": str(getattr(body, "term", "")),

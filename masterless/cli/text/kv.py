@@ -91,7 +91,7 @@ def kv_stderr_lines(
     """Return the lines for a redirected standard error, which scripts read: the quorum details, the
     causal context and advice on resolving siblings.
     """
-    notes: list[str] = []
+    notes = _equal_siblings_lines(response)
     if response.status == 300:
         notes.append(
             "The key has concurrent values (siblings). To replace them all with VALUE, run:"
@@ -123,6 +123,7 @@ def kv_terminal_lines(response: KvResponse, commands: FollowUpCommands) -> list[
     notes = [f"quorum: {_ACTION_OF_VERB[response.verb]} {', '.join(replicas)}"]
     if response.context:
         notes.append(f"context: {response.context}")
+    notes += _equal_siblings_lines(response)
     survivors = count_surviving_values(response)
     if response.status == 300:
         notes.append(
@@ -138,6 +139,15 @@ def kv_terminal_lines(response: KvResponse, commands: FollowUpCommands) -> list[
     elif survivors:
         notes += [f"{_NOT_DELETED}. To see the current values, run:", commands.get]
     return notes
+
+
+def _equal_siblings_lines(response: KvResponse) -> list[str]:
+    """Return a line about the siblings that a read returns only once, because they are equal."""
+    counts = parse_json(response.proof or "{}").get("sibling_counts")
+    if not counts:
+        return []
+    equal = "the same value" if len(counts) == 1 else f"{len(counts)} different values"
+    return [f"The key has {sum(counts)} siblings with {equal}. No write saw the others."]
 
 
 def count_surviving_values(response: KvResponse) -> int:

@@ -86,7 +86,14 @@ def _copy_at(
         if other.held is not None and set(other.held.version_ids) <= {*ids, *earlier[-1].before}:
             context = join_contexts(context, other.history)
     siblings = tuple(known[each] for each in ids)
-    then = replace(held, context=context, siblings=siblings, arrivals=tuple(earlier))
+    then = replace(
+        held,
+        context=context,
+        siblings=siblings,
+        arrivals=tuple(earlier),
+        merged=None,
+        discarded=(),
+    )
     return ObservedCopy(then, changed_at=snapshot.at, history=context)
 
 

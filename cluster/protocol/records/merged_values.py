@@ -1,0 +1,53 @@
+"""Describes the merge of a record's typed siblings, so that no observer has to merge CRDTs."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.protocol.records.crdt import Counter, CrdtState, Dot, Lww, to_json_value, type_name
+from cluster.protocol.records.typed_records import decode_crdt_state, merged_crdt_state
+from cluster.protocol.records.versions import Versions, node_of_actor
+from cluster.values.members import natural_sort_key
+from cluster.values.replicas import MergedValue
+
+SHOWN_BYTES_MAX: Final = 256
+"""Maximum length of each value that `?here=1` returns. The response also includes the full length."""
+
+
+def reported_text(state: CrdtState) -> str:
+    """Return the start of a typed value as text."""
+    return str(to_json_value(state))[:SHOWN_BYTES_MAX]
+
+
+def merged_value(versions: Versions) -> MergedValue | None:
+    """Return what a read of these versions returns, or None unless they all have one CRDT type."""
+    state = merged_crdt_state(versions)
+    if state is None:
+        return None
+    subtotals = _subtotals(state) if isinstance(state, Counter) else {}
+    return MergedValue(type_name(state), reported_text(state), subtotals)
+
+
+def _subtotals(counter: Counter) -> dict[str, int]:
+    """Add up the totals of each node's actors. A node is a new actor after each restart."""
+    totals: dict[str, int] = {}
+    for (actor, _), amount in counter.entries.items():
+        node = node_of_actor(actor)
+        totals[node] = totals.get(node, 0) + amount
+    return {node: totals[node] for node in sorted(totals, key=natural_sort_key)}
+
+
+def discarded_dots(versions: Versions) -> tuple[Dot, ...]:
+    """Return the siblings whose values no read returns, because they lose under last-write-wins.
+
+    A write that follows another one replaces its sibling, so only concurrent writes are listed.
+    """
+    winner = merged_crdt_state(versions) if len(versions.siblings) > 1 else None
+    if not isinstance(winner, Lww):
+        return ()
+    dots: list[Dot] = []
+    for sibling in versions.siblings:
+        state = decode_crdt_state(sibling)
+        if isinstance(state, Lww) and state.value != winner.value:
+            dots.append((sibling.actor, sibling.counter))
+    return tuple(dots)
