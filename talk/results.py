@@ -45,7 +45,9 @@ def result_caption(slide: Slide) -> str:
         for step in cue.steps:
             if isinstance(step, Say):
                 caption = step.text
-            elif isinstance(step, Act) and AUDIT not in (step.verb, *step.args[:1]):
+            elif isinstance(step, Act) and (
+                step.request or AUDIT not in (step.verb, *step.args[:1])
+            ):
                 caption = ""
     return caption
 

@@ -50,6 +50,7 @@ CONTROL_GROUPS: Final = (
         "cluster",
         "Settings and time",
         {
+            "menu requests": "Delete, count and more…",
             "menu key": "Choose another key…",
             "menu quorums": "Change quorums…",
             "add": "Add a node",

@@ -118,7 +118,7 @@ def _is_shown(action: UserAction) -> bool:
 def describe_action(action: UserAction) -> str:
     """Return an action in the words of the command line, such as `kill n5`."""
     if isinstance(action, ManualRequest):
-        return f"{action.label} through {action.node}"
+        return f"{action.label} through {action.request.node}"
     if isinstance(action, StepCommand):
         return action.text
     if isinstance(action, WriterOrder) and action.second_key:

@@ -14,6 +14,14 @@ from msgspec.structs import replace
 
 from cluster.config import ArchitectureName, ProfileName
 from cluster.values.fault_actions import FAULT_VERBS, FaultAction, parse_fault
+from cluster.values.key_requests import (
+    REQUEST_VERBS,
+    KeyRequest,
+    Quorums,
+    has_route,
+    parse_quorums,
+    parse_request,
+)
 from talk.deck.limits import replace_control_chars
 
 Relation = Literal[">", ">=", "<=", "<", "="]
@@ -171,7 +179,7 @@ class CueTrigger(Struct, frozen=True):
 
 class Act(Struct, frozen=True, tag="act", dict=True):
     """A scripted action on the cluster, such as `kill n4`. `verb` is a key of
-    `talk.deck.vocabulary.VERBS`.
+    `talk.deck.vocabulary.VERBS`, or the verb of a request.
     """
 
     verb: str
@@ -188,9 +196,27 @@ class Act(Struct, frozen=True, tag="act", dict=True):
         """The fault that the action injects or ends, or None for any other action."""
         return parse_fault(self.command_text) if self.verb in FAULT_VERBS else None
 
+    @cached_property
+    def request(self) -> KeyRequest | None:
+        """The request for a key that the action sends, or None for any other action."""
+        is_request = self.verb in REQUEST_VERBS and has_route(self.command_text)
+        return parse_request(self.command_text) if is_request else None
+
+    @property
+    def quorums(self) -> Quorums | None:
+        """The quorums that the action sets for later requests, or None for any other action."""
+        return parse_quorums(" ".join(self.args)) if self.verb == "quorum" else None
+
+    @property
+    def is_put(self) -> bool:
+        """Whether the action writes a plain value to a key, unlike `put COUNT`."""
+        return self.request is not None and self.request.verb == "put"
+
     @property
     def targets(self) -> tuple[str, ...]:
         """The arguments that can be names of nodes or rooms."""
+        if self.request is not None:
+            return (self.request.node,)
         return self.args if self.fault is None else self.fault.nodes
 
 
@@ -387,7 +413,7 @@ class Slide(Struct, frozen=True):
     @property
     def is_playground(self) -> bool:
         """Whether the slide only prepares a cluster and a key for the dashboard, and shows no result."""
-        only_writes = all(action.verb == "write" for action in slide_actions(self))
+        only_writes = all(action.is_put for action in slide_actions(self))
         has_results = self.claims or diagrams_of(self) or self.cue_steps(Say) or not only_writes
         return self.need is not None and not has_results
 

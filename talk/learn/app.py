@@ -21,6 +21,7 @@ from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.names import Action
 from cluster.sim.stepping.steps import MESSAGE_VERBS, parse_step
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from talk.deck.model import Act
 from talk.learn.backends import LessonBackend, RealTimeSimLessonBackend
@@ -50,7 +51,6 @@ from talk.learn.screen import (
 from talk.learn.session import FactForwarder, LessonSession
 from talk.learn.state import LessonState
 from talk.pictures.animations import AnimationPlayer
-from tui.actions.commands import PutKey, parse_quorums
 from tui.actions.data import suggested_key, suggested_write
 from tui.actions.model import LessonCommand, Offer
 from tui.dashboard.actions import FaultInjector
@@ -201,11 +201,7 @@ class TutorialApp(MasterlessApp):
         state = self.session.state
         is_due = state.next_action == "act" and not state.step.is_challenge
         action = state.step.action if is_due else None
-        if (
-            action
-            and action.verb == "quorum"
-            and self.keys.quorums == parse_quorums(" ".join(action.args))
-        ):
+        if action is not None and action.quorums == self.keys.quorums:
             self.session.advance_lesson()
         position = (state.shown, state.showing_result, state.phase, state.detour)
         if position == self._position:
@@ -270,7 +266,7 @@ class TutorialApp(MasterlessApp):
             others = [offer for offer in others if offer.group in ("nodes", "views", "more")]
         return offers + others
 
-    def default_write(self, key: str) -> PutKey:
+    def default_write(self, key: str) -> KeyRequest:
         scene = self.displayed_scene()
         return suggested_write(scene, key or suggested_key(scene))
 
@@ -565,5 +561,5 @@ def _with_lesson_operations(scene: Scene, sent: Sequence[KeyOperation]) -> Scene
     """Add the requests that cues have sent to those of the reader, so that arrows name their values."""
     # In step mode, an undone step also undoes a result, which only the lesson's list reflects.
     own = scene.finished_operations if scene.stepping is None else ()
-    requests = {(each.kind, each.key, each.node, each.at): each for each in (*sent, *own)}
+    requests = {(each.verb, each.key, each.node, each.at): each for each in (*sent, *own)}
     return replace(scene, finished_operations=tuple(requests.values()))

@@ -12,25 +12,22 @@ from typing import Final, Protocol
 from msgspec.structs import replace
 
 from cluster.config import MS, ProfileName
-from cluster.observe.sources.simulated_keys import to_request, with_result
-from cluster.observe.view.key_operation import KeyOperation, Quorums, describe_operation
+from cluster.observe.sources.simulated_keys import with_result
+from cluster.observe.view.key_operation import KeyOperation, describe_operation
 from cluster.observe.view.stepping import Steppable
 from cluster.sim.interactive.commands import UserAction
+from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.sim.stepping.steps import StepCommand, StepState
+from cluster.values.key_requests import Quorums
 from cluster.values.members import NodeId
-from talk.deck.model import Act
-from talk.learn.lesson import KEY_VERBS
 from talk.stage.backends.backend import (
     NO_CLUSTER,
-    ActionResult,
     ManualBackend,
-    ProgressSink,
     TalkBackend,
 )
 from talk.stage.backends.simulated import CATCH_UP_MAX_US, SimulatedBackend
-from tui.actions.commands import parse_quorums
 
 _POLL_S: Final = 0.02
 
@@ -46,33 +43,12 @@ class LessonBackend(TalkBackend, ManualBackend, Steppable, Protocol):
         ...
 
 
-async def perform_key_action(backend: LessonBackend, action: Act) -> ActionResult:
-    """Perform one of the `KEY_VERBS`."""
-    if action.verb == "quorum":
-        backend.quorums = parse_quorums(" ".join(action.args))
-        return ActionResult("set the quorums")
-    return ActionResult(
-        describe_operation(await backend.send_operation(_key_operation_for(backend, action)))
-    )
-
-
-def _key_operation_for(backend: LessonBackend, action: Act) -> KeyOperation:
-    key, *value, node = action.args
-    if increments := action.verb == "increment":
-        key, node, *value = action.args
-    return KeyOperation(
-        "get" if action.verb == "read" else "put", key, "".join(value), NodeId(node), backend.now,
-        r=backend.quorums.r, w=backend.quorums.w, increments=increments,
-    )  # fmt: skip
-
-
 class SimulatedLessonBackend(SimulatedBackend):
     profile: ProfileName | None = "lesson"
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
         self.operations: list[KeyOperation] = []
-        self.quorums = Quorums()
         self._sent: list[KeyOperation] = []
         """Every request, with its result once it has one. The index is the request's number."""
         self._finished_after: dict[int, int] = {}
@@ -85,15 +61,12 @@ class SimulatedLessonBackend(SimulatedBackend):
     async def step_and_describe(self, command: StepCommand) -> ActionSummary:
         return self._apply_user_action(command)
 
-    async def perform(self, act: Act, progress: ProgressSink) -> ActionResult:
-        if act.verb not in KEY_VERBS:
-            return await super().perform(act, progress)
-        if self._watched is None or self.stepping is None or act.verb == "quorum":
-            return await perform_key_action(self, act)
-        self._submit_and_get_index(
-            self._watched, _key_operation_for(self, act)
-        )  # Later steps decide its outcome.
-        return ActionResult("sent the request")
+    async def _send_scripted(self, world: InteractiveSim, operation: KeyOperation) -> ActionSummary:
+        """Send a cue's request without following its key, because a lesson's view chooses the key."""
+        if self.stepping is None:
+            return describe_operation(await self.send_operation(operation))
+        self._submit_and_get_index(world, operation)  # Later steps decide its outcome.
+        return "sent the request"
 
     async def send_operation(self, operation: KeyOperation) -> KeyOperation:
         if (watched := self._watched) is None:
@@ -105,7 +78,7 @@ class SimulatedLessonBackend(SimulatedBackend):
 
     def _submit_and_get_index(self, simulation: InteractiveSim, operation: KeyOperation) -> int:
         self._sent.append(operation)
-        self._apply_action(simulation, to_request(len(self._sent) - 1, operation))
+        self._apply_action(simulation, ManualRequest(len(self._sent) - 1, operation.request))
         return len(self._sent) - 1
 
     def _apply_action(self, world: InteractiveSim, action: UserAction) -> ActionSummary:

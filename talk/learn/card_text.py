@@ -187,7 +187,7 @@ def outcome_paragraphs(outcome: StepOutcome) -> Section:
 def _merge_repeated_failures(operations: Iterable[KeyOperation]) -> list[KeyOperation]:
     """Merge consecutive requests that failed for the same reason, so that they share one line."""
     merged: list[KeyOperation] = []
-    for (outcome, *_), group in groupby(operations, attrgetter("outcome", "kind", "key", "detail")):
+    for (outcome, *_), group in groupby(operations, attrgetter("outcome", "verb", "key", "detail")):
         requests = list(group)
         if outcome == "failed":
             nodes = joined([request.node for request in requests])

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.sim.stepping.steps import ANY, StepCommand, parse_step
 from cluster.values.fault_actions import FaultAction
+from cluster.values.key_requests import KeyRequest
 from talk.deck.model import Act
 
 _NODE_KEYS: Final = {"kill": "k", "start": "s", "pause": "p", "resume": "p", "isolate": "i"}
@@ -32,15 +33,16 @@ def user_input_for_action(action: Act | None) -> KeyOrCommand:
 
     If the dashboard has no control for the action, the user presses Enter.
     """
-    match (action.verb, action.args) if action is not None else ("", ()):
+    if action is None:
+        return PRESS_ENTER
+    if (request := action.request) is not None:
+        command = KeyRequest(request.verb, request.key, request.value).text
+        return KeyOrCommand("w" if action.is_put else f":{command}", command, request.node)
+    match action.verb, action.args:
         case verb, (node,) if verb in _NODE_KEYS and node != "master":
             return KeyOrCommand(_NODE_KEYS[verb], node=node)
         case "add", _:
             return KeyOrCommand("a")
-        case "write", (key, value, node):
-            return KeyOrCommand("w", f"put {key} {value}", node)
-        case "read", (key, node):
-            return KeyOrCommand(f":get {key}", f"get {key}", node)
         case (("split" | "cut" | "heal" | "quorum") as verb, args):
             command = " ".join((verb, *args))
             return KeyOrCommand(f":{command}", command)
@@ -84,6 +86,5 @@ def matches_step_command(action: Act, command: StepCommand) -> bool:
 
 def matches_operation(action: Act, operation: KeyOperation) -> bool:
     """Return whether the user's read or write matches `action`, the first action of a cue."""
-    if operation.kind == "put":
-        return action.verb == "write" and action.args[:2] == (operation.key, operation.value)
-    return action.verb == "read" and action.args[0] == operation.key
+    fields = attrgetter("verb", "key", "value")
+    return action.request is not None and fields(action.request) == fields(operation)

@@ -136,8 +136,8 @@ def _question_html(step: LessonStep, input_name: str) -> str:
         return question
     label, act = step.instruction or "Check your answer", step.action
     # The terminal's instruction for a write is about typing.
-    if act is not None and act.verb == "write" and not step.is_challenge:
-        label = "Write {} = {} through {}.".format(*act.args)
+    if act is not None and act.request is not None and act.is_put and not step.is_challenge:
+        label = f"Write {act.request.key} = {act.request.value} through {act.request.node}."
     return f'{question}<button type="button" class="act">{escape(label)}</button>\n'
 
 

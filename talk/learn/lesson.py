@@ -30,21 +30,10 @@ from talk.deck.model import (
 )
 from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.titles import with_heading_as_title
-from talk.deck.vocabulary import BEAM, LIVES, MASTER, STEP_VERBS, VERBS, ActionSyntax, DiagramKind
+from talk.deck.vocabulary import BEAM, LIVES, MASTER, STEP_VERBS, DiagramKind
 from talk.stage.key_measures import LESSON_MEASURES
-from tui.actions.commands import InvalidCommandError, parse_quorums
 
 BUNDLED: Final = Path(__file__).resolve().parents[1] / "lessons"
-KEY_VERBS: Final = {
-    "write": VERBS["write"],
-    "read": ActionSyntax("read", "KEY NODE", 2, 2, "read a key through a node"),
-    "increment": ActionSyntax(
-        "increment", "KEY NODE [ID]", 2, 3, "add 1 to a counter (simulator only)"
-    ),
-    "quorum": ActionSyntax(
-        "quorum", "r=R [w=W]", 1, 2, "set the quorums of later reads and writes"
-    ),
-}
 _RING: Final = DiagramKind(
     "ring", "", "right", "the ring, with the position and the replicas of a key"
 )
@@ -55,7 +44,6 @@ PANELS: Final = ("address", "modulo", "scores", "ranking", "moves", "versions", 
 """The values of a view's `panel` option, which replaces its usual panel."""
 SOLUTION: Final = "solution"
 """The name of the cue that makes a step a challenge. Only a check or an export plays it."""
-_SIMULATOR_VERBS: Final = (*STEP_SYNTAX, "increment")
 _CHECKBOXES: Final = {"[ ] ": False, "[x] ": True, "[X] ": True}
 _SUFFIXES: Final = (".md", ".markdown")
 _REPLICA_MEASURES: Final = ("copies", "stores", "stores-value")
@@ -106,8 +94,8 @@ class LessonStep(Struct, frozen=True):
         """The key and the value of the cue's first write. A challenge doesn't reveal them."""
         steps = self.cue.steps if self.cue and not self.is_challenge else ()
         for step in steps:
-            if isinstance(step, Act) and step.verb == "write":
-                return step.args[0], step.args[1]
+            if isinstance(step, Act) and step.request is not None and step.is_put:
+                return step.request.key, step.request.value
         return None
 
     @property
@@ -166,14 +154,12 @@ class Lesson(Struct, frozen=True):
     def needs_simulator(self) -> bool:
         """Whether the lesson or its reader may control single messages, which real nodes don't allow."""
         has_challenge = any(step.is_challenge for step in self.steps)
-        return has_challenge or any(action.verb in _SIMULATOR_VERBS for action in self.actions)
+        return has_challenge or any(action.verb in STEP_SYNTAX for action in self.actions)
 
     @property
     def accessed_keys(self) -> frozenset[str]:
         """The keys that the lesson reads or writes."""
-        return frozenset(
-            act.args[0] for act in self.actions if act.verb in KEY_VERBS.keys() - {"quorum"}
-        )
+        return frozenset(act.request.key for act in self.actions if act.request is not None)
 
 
 class _PathError(DeckError):
@@ -222,7 +208,7 @@ def read_lesson(text: str, path: str, number: int = 1) -> Lesson:
         path,
         measures=LESSON_MEASURES,
         load=read_deck_text,
-        extra_verbs=KEY_VERBS | STEP_VERBS,
+        extra_verbs=STEP_VERBS,
         diagrams=LIVES | {_RING.name: _RING},
     )
     title_slide, *slides = map(with_heading_as_title, deck.slides)
@@ -298,13 +284,8 @@ def _check_key_operations(slide: Slide, tracked_key: str) -> None:
     of a key other than `tracked_key`.
     """
     for step in slide.cue_steps(Act):
-        if step.verb in KEY_VERBS and step.args[1 if step.verb == "increment" else -1] == MASTER:
+        if step.request is not None and step.request.node == MASTER:
             raise DeckError(slide.path, step.line, f"{step.verb} needs a node name, such as n1")
-        if step.verb == "quorum":
-            try:
-                parse_quorums(" ".join(step.args))
-            except InvalidCommandError as error:
-                raise DeckError(slide.path, step.line, str(error)) from None
     for condition in (*slide.cue_steps(Wait), *slide.claims):
         predicate = condition.predicate
         if predicate is None or predicate.measure not in _REPLICA_MEASURES:

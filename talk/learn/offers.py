@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from cluster.sim.stepping.steps import STEP_SYNTAX
+from cluster.values.key_requests import REQUESTS
 from talk.deck.model import Act, line_text
 from talk.learn.card_text import next_key_prompt
 from talk.learn.lesson import LessonStep
@@ -28,6 +29,9 @@ _KINDS_OF_VERBS: Final = {
     "cut": "menu cut",
     "resume": "pause",
     "quorum": "menu quorums",
+    **dict.fromkeys(REQUESTS, "menu requests"),
+    "put": "write",
+    "get": "read",
     **dict.fromkeys(STEP_SYNTAX, "step_mode"),
 }
 """The kind of offer that performs a cue's verb, if their names differ."""
@@ -86,6 +90,6 @@ def relevant_offers(offers: Iterable[Offer], state: LessonState) -> list[Offer]:
     elif state.detour or step.requested_write:
         omitted = ()
     else:
-        reads = step.action is not None and step.action.verb == "read"
-        omitted = ("write",) if reads else ("write", "read")
+        reads = step.action is not None and step.action.verb == "get"
+        omitted = ("write", "menu requests") if reads else ("write", "read", "menu requests")
     return [offer for offer in offers if offer.kind not in omitted]

@@ -72,20 +72,21 @@ class LessonUserActions:
             return next(iter(session.operations), operation)
         goal_key = state.step.tracked_key if state.has_unsolved_challenge else ""
         is_unrelated = operation.key not in (goal_key, *state.lesson.accessed_keys)
-        if goal_key and is_unrelated and operation.kind == "put":
+        if goal_key and is_unrelated and operation.is_write:
             return replace(
                 operation, outcome="failed", detail=f"this challenge needs the key {goal_key}"
             )
         act = state.step.action if state.next_action in ("act", "choose") else None
         act = None if state.step.is_challenge else act
-        if act and (act.verb, act.args[:1], operation.kind) == ("write", (operation.key,), "put"):
+        wanted = act.request if act is not None else None
+        if wanted and wanted.value and (wanted.verb, wanted.key) == (operation.verb, operation.key):
             return replace(
-                operation, outcome="failed", detail=f"this step needs the value {act.args[1]}"
+                operation, outcome="failed", detail=f"this step needs the value {wanted.value}"
             )
         if session.backend.stepping is not None:  # The request's messages join the waiting ones.
             state.record_unplanned_change(describe_operation(operation))
         result = await session.backend.send_operation(operation)
-        if operation.kind == "put" and operation.key in state.lesson.accessed_keys:
+        if operation.is_write and operation.key in state.lesson.accessed_keys:
             state.record_unplanned_change(describe_operation(result))
         return result
 

@@ -12,7 +12,8 @@ from cluster.config import MS, SECOND, TimeUs
 from cluster.experiments.pairs.model import ExperimentRecord
 from cluster.facts.envelope import Fact
 from cluster.observe.state.nodes.agreement import live_observers
-from cluster.observe.view.key_operation import KeyOperation, Quorums
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.values.key_requests import Quorums
 from cluster.values.members import NodeId
 from talk.deck.model import Act, Wait
 from talk.learn.backends import LessonBackend

@@ -12,45 +12,49 @@ from talk.stage.evidence import UNKNOWN, ClusterStats, MeasuredValue
 from talk.stage.measures import MEASURES, Measure, MeasureArgs
 
 
-def _operations_of_kind(evidence: ClusterStats, kind: str) -> list[KeyOperation]:
-    return [operation for operation in evidence.since.keys.operations if operation.kind == kind]
+def _reads(evidence: ClusterStats) -> list[KeyOperation]:
+    return [operation for operation in evidence.since.keys.operations if not operation.is_write]
+
+
+def _writes(evidence: ClusterStats) -> list[KeyOperation]:
+    return [operation for operation in evidence.since.keys.operations if operation.is_write]
 
 
 def _count_writes(outcome: str, evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
-    writes = _operations_of_kind(evidence, "put")
+    writes = _writes(evidence)
     return MeasuredValue(sum(write.outcome == outcome for write in writes), len(writes), "writes")
 
 
 def _count_acks(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
-    writes = _operations_of_kind(evidence, "put")
+    writes = _writes(evidence)
     return MeasuredValue(len(writes[-1].replicas), 1) if writes else UNKNOWN
 
 
 def _count_reads(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
-    reads = _operations_of_kind(evidence, "get")
+    reads = _reads(evidence)
     answered = sum(read.outcome in ("ok", "absent") for read in reads)
     return MeasuredValue(answered, len(reads), "reads")
 
 
 def _count_reads_with_value(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
-    reads = _operations_of_kind(evidence, "get")
+    reads = _reads(evidence)
     return MeasuredValue(sum(args[0] in read.values for read in reads), len(reads), "reads")
 
 
 def _count_values_in_last_read(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
-    reads = _operations_of_kind(evidence, "get")
+    reads = _reads(evidence)
     return MeasuredValue(len(reads[-1].values), 1) if reads else UNKNOWN
 
 
 def _count_stale_reads(evidence: ClusterStats, args: MeasureArgs) -> MeasuredValue:
-    reads = _operations_of_kind(evidence, "get")
+    reads = _reads(evidence)
     causes = [read.missed.cause for read in reads if read.missed is not None]
     return MeasuredValue(sum(args[0] in (ANY, cause) for cause in causes), len(reads), "reads")
 
 
 def _count_reads_of_unacked_writes(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
-    writes, reads = _operations_of_kind(evidence, "put"), _operations_of_kind(evidence, "get")
-    unacknowledged = {(write.key, write.value) for write in writes}
+    writes, reads = _writes(evidence), _reads(evidence)
+    unacknowledged = {(write.key, write.value) for write in writes if write.verb == "put"}
     unacknowledged -= {(write.key, write.value) for write in writes if write.outcome == "ok"}
     count = sum(any((read.key, v) in unacknowledged for v in read.values) for read in reads)
     return MeasuredValue(count, len(reads), "reads")

@@ -95,7 +95,6 @@ _ACTIONS: Final = {
     "split": "the network to split",
     "start": "{0} to start",
     "wipe": "the data of {0} to be erased",
-    "write": "the reply to the write",
 }
 """The awaited event for each action, on the Python cluster or on the BEAM nodes."""
 
@@ -111,6 +110,8 @@ def describe_wait(step: Step | None) -> str:
 
 
 def _describe_action(action: Act) -> str:
+    if action.request is not None:
+        return f"waiting for the reply to the {action.request.row.noun}"
     verb, *args = action.args if action.verb == BEAM else (action.verb, *action.args)
     if verb not in _ACTIONS:
         return UNSPECIFIED

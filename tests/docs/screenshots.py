@@ -45,6 +45,7 @@ from cluster.sim.interactive.session import WatchSession
 from cluster.sim.stepping.steps import StepState, parse_step
 from cluster.values.fault_actions import parse_fault
 from cluster.values.faults import FaultCommand
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from masterless.site.manual import SCENARIO
 from tests.docs.external_screenshots import cassandra_scene, couchdb_scene, final_scene, mix_scene
@@ -149,9 +150,9 @@ class Tutorial:
         """
         node = choose_coordinator(self.view, self.now, key, selected)
         assert node is not None
-        self._operation = KeyOperation("put", key, value, node, self.now)
+        self._operation = KeyOperation("put", key, value, node, at=self.now)
         self.follow(key)
-        self._send(ManualRequest(1, "put", node, key.encode(), value.encode()))
+        self._send(ManualRequest(1, KeyRequest("put", key, value, node)))
         self.run(SECOND)
         assert self._operation.outcome == "ok"
         return describe_operation(self._operation)
@@ -160,9 +161,9 @@ class Tutorial:
         """Enter step mode, start a write, and deliver its oldest messages."""
         node = NodeId("n4")
         self._send(parse_step("step"))
-        self._operation = KeyOperation("put", "cat", "new", node, self.now)
+        self._operation = KeyOperation("put", "cat", "new", node, at=self.now)
         self.follow("cat")
-        self._send(ManualRequest(2, "put", node, b"cat", b"new"))
+        self._send(ManualRequest(2, KeyRequest("put", "cat", "new", node)))
         for _ in range(deliveries):
             self._send(parse_step("deliver * * *"))
 

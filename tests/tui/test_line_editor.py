@@ -5,7 +5,8 @@ from __future__ import annotations
 from random import Random
 
 from cluster.observe.view.model import ClusterView
-from tui.actions.commands import PutKey, parse_command
+from cluster.values.key_requests import KeyRequest
+from tui.actions.commands import parse_command
 from tui.draw.frame import Frame
 from tui.line_editor import HISTORY_MAX, LINE_MAX, LineEditor, TypedLine
 from tui.screens.chrome.prompt import paint_input
@@ -128,7 +129,7 @@ def test_cursor_stays_within_the_line_for_any_keys() -> None:
 def test_special_spaces_and_joiners_are_kept_and_shown() -> None:
     line = at_work("put \xa0a\u200db\x1b\u202e v\u3000").line
     assert line is not None
-    assert parse_command(line.text, ClusterView()) == PutKey("\xa0a\u200db", "v\u3000")
+    assert parse_command(line.text, ClusterView()) == KeyRequest("put", "\xa0a\u200db", "v\u3000")
     frame = Frame(80, 1)
     paint_input(frame, line)
     assert r":put \u00a0a\u200db v\u3000 " in "".join(frame.chars[0])

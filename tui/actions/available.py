@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.observe.view.format import capitalized
 from cluster.observe.view.names import SCREEN_TITLES, TAB_DIGITS, Action, ScreenName, Submenu
 from tui.actions.commands import PressKey
-from tui.actions.data import data_offers, key_offers, quorum_offers
+from tui.actions.data import data_offers, key_offers, quorum_offers, request_offers
 from tui.actions.faults import cut_offers, host_offers, node_offers, split_offers
 from tui.actions.model import CANCEL, Offer, OpenSubmenu, SelectNode
 from tui.actions.steps import step_offers
@@ -25,6 +25,7 @@ _SUBMENUS: Final[dict[Submenu, Callable[[Scene], Iterable[Offer]]]] = {
     "cut": cut_offers,
     "host": host_offers,
     "key": key_offers,
+    "requests": request_offers,
     "quorums": quorum_offers,
 }
 

@@ -7,14 +7,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.observe.view.format import capitalized
 from cluster.observe.view.key_operation import truncate_label
 from cluster.observe.wording.quorums import quorum_rule
 from cluster.values.key_names import escape_key
-from tui.actions.commands import GetKey, PutKey
+from cluster.values.key_requests import REQUESTS, KeyRequest, RequestVerb
 from tui.actions.model import FollowKey, Offer, OpenSubmenu
 from tui.scene import Scene
 
 EXAMPLE_KEYS: Final = ("cat", "dog", "cart")
+_TYPED_EXAMPLE_KEYS: Final = {"counter": "likes", "set": "basket", "lww": "colour"}
 WORKLOAD_PREFIX: Final = "quiz/"
 """The keys of the built-in workload. Its audit would count an overwritten key as a lost write."""
 
@@ -40,16 +42,20 @@ def suggested_value(scene: Scene) -> str:
     return f"v{number}"
 
 
-def suggested_write(scene: Scene, key: str) -> PutKey:
+def suggested_write(scene: Scene, key: str) -> KeyRequest:
     if scene.requested_write is not None and scene.requested_write[0] == key:
-        return PutKey(*scene.requested_write)
-    return PutKey(key, suggested_value(scene))
+        return KeyRequest("put", *scene.requested_write)
+    return KeyRequest("put", key, suggested_value(scene))
 
 
 def write_offer(scene: Scene, key: str) -> Offer:
     write = suggested_write(scene, key)
-    label = f"Write {truncate_label(escape_key(key))} = {write.value}{_through(scene)}"
-    return Offer("write", label, "data", write)
+    return Offer("write", _label(scene, write), "data", write)
+
+
+def _label(scene: Scene, request: KeyRequest) -> str:
+    key = truncate_label(escape_key(request.key))
+    return capitalized(request.row.label.format(key=key, value=request.value)) + _through(scene)
 
 
 def data_offers(scene: Scene) -> Iterator[Offer]:
@@ -57,9 +63,9 @@ def data_offers(scene: Scene) -> Iterator[Offer]:
         return
     key = suggested_key(scene)
     yield write_offer(scene, key)
-    yield Offer(
-        "read", f"Read {truncate_label(escape_key(key))}{_through(scene)}", "data", GetKey(key)
-    )
+    read = KeyRequest("get", key)
+    yield Offer("read", _label(scene, read), "data", read)
+    yield Offer("menu requests", "Delete, count and more…", "data", OpenSubmenu("requests"))
     yield Offer("menu key", "Choose another key…", "data", OpenSubmenu("key"))
     if (rule := quorum_rule(scene.view, scene.quorums)) is not None:
         label = f"Change quorums R={rule.r} W={rule.w}…"
@@ -72,6 +78,31 @@ def _through(scene: Scene) -> str:
     if node is None or node.process == "gone" or node.departed:
         return ""
     return f" through {node.name}"
+
+
+def request_offers(scene: Scene) -> Iterator[Offer]:
+    """Offer a delete of the followed key, and each typed update of a key that has its type."""
+    for verb, row in REQUESTS.items():
+        if verb == "delete" or row.updates:
+            request = _suggested_request(scene, verb)
+            yield Offer(verb, _label(scene, request), "prompt", request)
+
+
+def _suggested_request(scene: Scene, verb: RequestVerb) -> KeyRequest:
+    type_name = REQUESTS[verb].updates
+    if type_name is None:
+        return KeyRequest(verb, suggested_key(scene))
+    earlier = [
+        each
+        for each in scene.finished_operations
+        if each.row.updates == type_name and each.outcome == "ok"
+    ]
+    key = earlier[-1].key if earlier else _TYPED_EXAMPLE_KEYS[type_name]
+    if verb == "increment":
+        return KeyRequest(verb, key, "1")
+    if verb == "remove" and earlier:
+        return KeyRequest(verb, key, earlier[-1].value)
+    return KeyRequest(verb, key, suggested_value(scene))
 
 
 def key_offers(scene: Scene) -> Iterator[Offer]:

@@ -318,7 +318,8 @@ class SimSource:
         """Read or write a key in the simulated cluster. The request can't complete while the
         simulation is paused.
         """
-        from cluster.observe.sources.simulated_keys import to_request, with_result
+        from cluster.observe.sources.simulated_keys import with_result
+        from cluster.sim.interactive.manual_requests import ManualRequest
 
         if self.rewinding_to or not self.began:
             return replace(operation, outcome="failed", detail="the simulation is not ready")
@@ -326,7 +327,7 @@ class SimSource:
         number = self._request_number
         future = self._results[number] = asyncio.get_running_loop().create_future()
         try:
-            response = await self._send_command_shielded(to_request(number, operation))
+            response = await self._send_command_shielded(ManualRequest(number, operation.request))
             if response.refused:
                 return replace(operation, outcome="failed", detail=response.refused)
             return await self._await_result(future) or with_result(operation, None)

@@ -96,7 +96,7 @@ def _written_value(scene: Scene, trace: CausalTrace) -> str:
                 if trace.began <= version.written_at <= ended:
                     return unquoted_text(version)
     own = _latest_own_request(scene, trace)
-    return own.value if own is not None and own.kind == "put" else ""
+    return own.value if own is not None and own.verb == "put" else ""
 
 
 def _latest_own_request(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
@@ -112,7 +112,7 @@ def _latest_own_request(scene: Scene, trace: CausalTrace) -> KeyOperation | None
 def find_own_read(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
     """Return the user's read that a trace shows, or None if it shows another client's read."""
     own = _latest_own_request(scene, trace) if operation_kind(trace) == "get" else None
-    if own is None or own.kind != "get" or own.outcome == "pending":
+    if own is None or own.is_write or own.outcome == "pending":
         return None
     # The user's reads are always traced, so only the first read after the request is the user's.
     for fact in TraceIndex(scene.view.trace).facts_between(own.at, trace.began):
@@ -122,9 +122,9 @@ def find_own_read(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
         if (fact.node, read.kind, key_label(read)) == (own.node, "get", trace.key):
             return None
     # Only the entry in the history says whether the read was stale.
-    request = (own.kind, own.key, own.node, own.at)
+    request = (own.verb, own.key, own.node, own.at)
     finished = reversed(scene.finished_operations)
-    return next((op for op in finished if (op.kind, op.key, op.node, op.at) == request), own)
+    return next((op for op in finished if (op.verb, op.key, op.node, op.at) == request), own)
 
 
 def find_stale_read(scene: Scene, trace: CausalTrace) -> KeyOperation | None:

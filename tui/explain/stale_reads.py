@@ -16,13 +16,13 @@ from cluster.observe.state.masters import architecture_of
 from cluster.observe.view.key_operation import (
     KeyOperation,
     MissedWrite,
-    Quorums,
     StaleCause,
     format_stored_value,
 )
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.own_writes import WriteFate
 from cluster.observe.wording.quorums import quorum_rule
+from cluster.values.key_requests import Quorums
 from cluster.values.members import NodeId
 
 
@@ -34,15 +34,15 @@ def annotate_stale_read(
     """
     operation = replace(operation, fallbacks=_find_fallback_nodes(operation, view))
     history = {i: other for i, other in enumerate(earlier) if other.key == operation.key}
-    puts = {
-        i: other for i, other in history.items() if other.kind == "put" and not other.increments
-    }
+    puts = {i: other for i, other in history.items() if other.verb == "put"}
     read_began = len(earlier) - operation.overlapped
     writes = [i for i, put in puts.items() if put.outcome == "ok" and i < read_began]
-    if operation.kind != "get" or operation.outcome not in ("ok", "absent") or not writes:
+    if operation.is_write or operation.outcome not in ("ok", "absent") or not writes:
         return operation
     write_began, index = max((i - puts[i].overlapped, i) for i in writes)
     write = puts[index]
+    if any(i >= write_began and _may_remove_value(other) for i, other in history.items()):
+        return operation
     older = {
         v for i, other in history.items() if i < write_began for v in _values_read_or_written(other)
     }
@@ -58,6 +58,10 @@ def annotate_stale_read(
     return replace(operation, missed=MissedWrite(write.value, write.replicas, cause))
 
 
+def _may_remove_value(operation: KeyOperation) -> bool:
+    return operation.verb == "delete" and operation.outcome != "failed"
+
+
 def _fate_of(write: KeyOperation, view: ClusterView) -> WriteFate | None:
     """Return what has become of the user's latest write of a key, or None if it isn't audited."""
     for audited in reversed(view.clients.own_writes):
@@ -71,7 +75,7 @@ def _fate_of(write: KeyOperation, view: ClusterView) -> WriteFate | None:
 
 def _values_read_or_written(operation: KeyOperation) -> tuple[str, ...]:
     """Return the values that an operation read or might have written, as a read displays them."""
-    if operation.kind == "get" or operation.outcome == "failed":
+    if operation.verb != "put" or operation.outcome == "failed":
         return operation.values
     return (format_stored_value(operation.value.encode()),)
 

@@ -57,7 +57,7 @@ def _has_untraced_version(scene: Scene, copies: KeyCopies, *, since: int) -> boo
 def _as_own(scene: Scene, copies: KeyCopies, write: KeyWrite) -> KeyWrite | None:
     """Return a write with its value, or None if the user didn't send it or it can't be recognized."""
     sent = _request_of(scene, copies, write)
-    if sent is None or sent.increments:
+    if sent is None:
         return None
     if write.value:
         return write
@@ -67,7 +67,7 @@ def _as_own(scene: Scene, copies: KeyCopies, write: KeyWrite) -> KeyWrite | None
 def _request_of(scene: Scene, copies: KeyCopies, write: KeyWrite) -> KeyOperation | None:
     """Return the user's request after which `write` was the first write that its node received."""
     for own in reversed(scene.finished_operations):
-        if (own.kind, own.key, own.node) == ("put", copies.key, write.node):
+        if (own.verb, own.key, own.node) == ("put", copies.key, write.node):
             later = (
                 each for each in copies.writes if each.node == own.node and each.began >= own.at
             )

@@ -8,9 +8,9 @@ from cluster.observe.health.findings import Entry, HealthReport, entry_of
 from cluster.observe.health.problems.clients import effect_with_other_quorums
 from cluster.observe.health.statements import info_finding
 from cluster.observe.state.assessment import assess
-from cluster.observe.view.key_operation import Quorums
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.finding_text import uncapitalize
+from cluster.values.key_requests import Quorums
 
 
 def with_own_quorums(

@@ -41,7 +41,6 @@ from cluster.observe.view.format import (
     singular_or_plural,
     with_verb,
 )
-from cluster.observe.view.key_operation import Quorums
 from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.text_width import text_width
@@ -52,6 +51,7 @@ from cluster.observe.wording.finding_text import (
     uncapitalize,
     wordings_with_cause,
 )
+from cluster.values.key_requests import Quorums
 from cluster.values.observer.findings import Finding
 
 TEXT_MAX: Final = 118

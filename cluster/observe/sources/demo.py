@@ -108,7 +108,7 @@ class DemoSource:
 
     async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
         """Send one of the user's reads or writes."""
-        if operation.kind == "put":
+        if operation.is_write:
             self.writer.release(operation.key)
             if operation.key == self._live.copies.key:
                 self.observe_key(operation.key)  # A write from a browser also chooses the key.

@@ -58,17 +58,10 @@ class HttpKeyStore:
             timeout=self._timeout_s,
             retry_for=0,
         )
-        client.traced_method = operation.kind.upper()
         try:
             async with client:
-                if operation.kind == "put":
-                    result = await client.read_and_put(
-                        operation.key,
-                        operation.value,
-                        replace=operation.replaces_typed,
-                        r=operation.r or None,
-                        w=operation.w or None,
-                    )
+                if operation.is_write:
+                    result = await client.send_write(operation)
                     finished = replace(
                         operation,
                         outcome="ok",
@@ -76,7 +69,7 @@ class HttpKeyStore:
                         missed_read_quorum=result.missed_read_quorum,
                     )
                 else:
-                    result = await client.get(operation.key, r=operation.r or None)
+                    result = await client.send_read(operation)
                     values = tuple(map(format_stored_value, result.values))
                     finished = replace(
                         operation, outcome="ok" if values else "absent", values=values
@@ -85,7 +78,7 @@ class HttpKeyStore:
             outcome = "unknown" if isinstance(error, OutcomeUnknownError) else "failed"
             unreachable = error.kind == "unreachable"
             detail = error.detail or (f"{node.name} did not respond" if unreachable else str(error))
-            if error.code == DOES_NOT_FIT:
+            if error.code == DOES_NOT_FIT and operation.verb == "put":
                 detail = TYPED_VALUE_DETAIL
             return replace(operation, outcome=outcome, detail=detail)
         return replace(finished, replicas=tuple(map(NodeId, result.replicas)))

@@ -12,42 +12,20 @@ from cluster.observe.view.key_operation import (
     KeyOperation,
     KeyOutcome,
     format_stored_value,
+    pending_operation,
 )
 from cluster.protocol.messages import ReadResponse, Refusal, WriteResponse
 from cluster.protocol.records.typed_records import type_and_value
 from cluster.protocol.records.versions import Versions, live_siblings
 from cluster.runtime.http_api.routes_kv import replica_to_json
-from cluster.sim.interactive.manual_requests import ManualRequest, RequestResult
+from cluster.sim.interactive.manual_requests import RequestResult
 from cluster.values.members import NodeId
-
-
-def to_request(request_id: int, operation: KeyOperation) -> ManualRequest:
-    """Return the request that performs a key operation in a simulation."""
-    key, value = operation.key.encode(), operation.value.encode()
-    request = ManualRequest(request_id, operation.kind, operation.node, key, value)
-    return replace(
-        request,
-        r=operation.r,
-        w=operation.w,
-        increments=operation.increments,
-        replaces_typed=operation.replaces_typed,
-    )
 
 
 def operation_from_result(result: RequestResult) -> KeyOperation:
     """Return the key operation that a result ends, whether the user or a link started it."""
-    request = result.request
-    assert request is not None
-    key, value = request.key.decode(), request.value.decode()
-    operation = KeyOperation(request.kind, key, value, request.node, result.sent_at)
-    operation = replace(
-        operation,
-        r=request.r,
-        w=request.w,
-        increments=request.increments,
-        replaces_typed=request.replaces_typed,
-    )
-    return with_result(operation, result)
+    assert result.request is not None
+    return with_result(pending_operation(result.request, result.sent_at), result)
 
 
 def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOperation:
@@ -56,7 +34,7 @@ def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOpe
     """
     outcome: KeyOutcome
     if result is None:
-        outcome = "unknown" if operation.kind == "put" else "failed"
+        outcome = "unknown" if operation.is_write else "failed"
         return replace(operation, outcome=outcome, detail="the simulation was rewound")
     writes = tuple(map(format_stored_value, result.open_writes))
     operation = replace(
@@ -66,7 +44,7 @@ def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOpe
         case None:
             outcome = "unknown" if result.write_sent else "failed"
             return replace(operation, outcome=outcome, detail=f"{operation.node} did not respond")
-        case Refusal(error="does not fit") if not operation.increments:
+        case Refusal(error="does not fit") if operation.verb == "put":
             return replace(operation, outcome="failed", detail=TYPED_VALUE_DETAIL)
         case Refusal(detail=detail):
             return replace(operation, outcome="failed", detail=detail)

@@ -6,12 +6,14 @@ import re
 from typing import Final, Literal, NamedTuple, Protocol
 
 from msgspec import Struct
+from msgspec.structs import astuple
 
 from cluster.observe.view.format import capitalized, counted, joined
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.own_writes import WriteFate
 from cluster.observe.view.text_width import clip, text_width
 from cluster.values.key_names import escape_key
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 
 KeyOutcome = Literal["pending", "ok", "absent", "failed", "unknown"]
@@ -77,13 +79,6 @@ _MISSING: Final = MissWording(
 )
 
 
-class Quorums(Struct, frozen=True):
-    """The read and write quorums that the user has chosen. Zero selects the cluster's default."""
-
-    r: int = 0
-    w: int = 0
-
-
 class MissedWrite(Struct, frozen=True):
     """The acknowledged write that a read didn't return."""
 
@@ -103,16 +98,9 @@ class MissedWrite(Struct, frozen=True):
         return MissWording("stale", "stale read", *STALE_CAUSES[self.cause])
 
 
-class KeyOperation(Struct, frozen=True):
-    """A read or write of one key that the user makes from the dashboard. It also holds the result
-    once the request has finished.
-    """
+class KeyOperation(KeyRequest, frozen=True, kw_only=True):
+    """A request that the user has sent, with its result once it has finished."""
 
-    kind: Literal["put", "get"]
-    key: str
-    value: str = ""
-    node: NodeId = NodeId("")
-    """The node that receives the request."""
     at: int = 0
     """The time of the request, in microseconds on the cluster's clock."""
     outcome: KeyOutcome = "pending"
@@ -128,12 +116,6 @@ class KeyOperation(Struct, frozen=True):
     """The nodes in `replicas` that don't own the key."""
     missed: MissedWrite | None = None
     """The acknowledged write that a read didn't return, or None if there is no such write."""
-    r: int = 0
-    """The quorum of a read or of the read before a write, or 0 for the cluster's default."""
-    w: int = 0
-    """The write quorum, or 0 for the cluster's default."""
-    increments: bool = False
-    """Whether a put adds 1 to a simulated counter. `value` is then an optional request identifier."""
     overlapped: int = 0
     """The number of operations that finished while this operation was running."""
     open_writes: tuple[str, ...] = ()
@@ -142,8 +124,16 @@ class KeyOperation(Struct, frozen=True):
     """The `StepState.serial` of the step that finished the operation, or None outside step mode."""
     missed_read_quorum: bool = False
     """Whether the read before a write failed, so that the write might have left older values."""
-    replaces_typed: bool = False
-    """Whether a put may replace a typed value, such as a counter."""
+
+    @property
+    def request(self) -> KeyRequest:
+        """The request alone, without its time and its result."""
+        return KeyRequest(*(getattr(self, name) for name in KeyRequest.__struct_fields__))
+
+
+def pending_operation(request: KeyRequest, at: int) -> KeyOperation:
+    """Return the operation of a request that is sent at a time."""
+    return KeyOperation(*astuple(request), at=at)
 
 
 class KeyStore(Protocol):
@@ -187,8 +177,7 @@ def describe_operation(operation: KeyOperation, max_value_chars: int = LABEL_CHA
         truncate_label(escape_key(operation.key), max_value_chars),
         f"via {operation.node}",
     )
-    writing = operation.kind == "put"
-    noun = "Write" if writing else "Read"
+    noun = operation.row.noun
     replicas = joined(operation.replicas)
     values = ", ".join(f'"{truncate_label(value, max_value_chars)}"' for value in operation.values)
     if operation.missed is not None:
@@ -204,29 +193,35 @@ def describe_operation(operation: KeyOperation, max_value_chars: int = LABEL_CHA
         return f'{term}: "{value}" is on no {disk}, so {key} {result}. {nodes}'
     match operation.outcome:
         case "pending":
-            return f"{'Writing' if writing else 'Reading'} {key} {via}…"
+            return f"{'Writing' if operation.is_write else 'Reading'} {key} {via}…"
         case "failed":
-            return f"{noun} of {key} {via} failed: {without_outcome(operation.detail)}"
+            return f"{capitalized(noun)} of {key} {via} failed: {without_outcome(operation.detail)}"
         case "unknown":
-            return f"Outcome unknown: the write of {key} {via} might still be applied ({operation.detail})"
+            return f"Outcome unknown: the {noun} of {key} {via} might still be applied ({operation.detail})"
         case "absent":
             return f"{key} was not found. Read {via} from {replicas}."
-        case "ok" if operation.increments:
-            return f"The increment of {key} {via} was acknowledged."
-        case "ok" if writing:
-            value = truncate_label(operation.value, max_value_chars)
-            if operation.siblings > 1 and operation.missed_read_quorum:
-                return (
-                    f"Wrote {key} after a failed read and left {operation.siblings} siblings. "
-                    f'{replicas} acknowledged "{value}" {via}.'
-                )
-            text = f'Wrote {key} = "{value}" {via}, acknowledged by {replicas}.'
-            if operation.siblings > 1:
-                text += f" The key now has {counted(operation.siblings, 'sibling')}."
-            return text
+        case "ok" if operation.is_write:
+            return _describe_acknowledged(operation, key, max_value_chars)
         case "ok":
             verb = "=" if len(operation.values) == 1 else f"has {len(operation.values)} siblings:"
             return f"{key} {verb} {values}. Read {via} from {replicas}."
+
+
+def _describe_acknowledged(write: KeyOperation, key: str, max_value_chars: int) -> str:
+    value, replicas = truncate_label(write.value, max_value_chars), joined(write.replicas)
+    leaves_siblings = write.verb == "put" and write.siblings > 1
+    if leaves_siblings and write.missed_read_quorum:
+        return (
+            f"Wrote {key} after a failed read and left {write.siblings} siblings. "
+            f'{replicas} acknowledged "{value}" via {write.node}.'
+        )
+    done = write.row.done.format(key=key, value=value)
+    text = f"{done} via {write.node}, acknowledged by {replicas}."
+    if leaves_siblings:
+        text += f" The key now has {counted(write.siblings, 'sibling')}."
+    if write.verb == "delete" and write.siblings:
+        text += f" The key keeps {counted(write.siblings, 'concurrent value')}."
+    return text
 
 
 def describe_missed_write(stale_read: KeyOperation) -> str:
@@ -240,4 +235,4 @@ def timeline_label(operation: KeyOperation) -> str:
     """Return the label of a finished operation on the timeline."""
     suffix = {"failed": " failed", "unknown": ": outcome unknown"}.get(operation.outcome, "")
     suffix = f": {operation.missed.wording.word}" if operation.missed else suffix
-    return f"{operation.kind} {truncate_label(escape_key(operation.key), 12)}{suffix}"
+    return f"{operation.verb} {truncate_label(escape_key(operation.key), 12)}{suffix}"

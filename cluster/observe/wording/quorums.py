@@ -7,9 +7,9 @@ from typing import NamedTuple
 from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.data.placement import write_and_read_quorums
 from cluster.observe.state.masters import architecture_of
-from cluster.observe.view.key_operation import Quorums
 from cluster.observe.view.model import ClusterView
 from cluster.util.errors import ErrorText
+from cluster.values.key_requests import Quorums
 
 
 class QuorumRule(NamedTuple):

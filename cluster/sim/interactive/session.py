@@ -262,10 +262,10 @@ class InteractiveSim:
         if isinstance(action, WriterOrder):
             self.background.obey(action)
             return self.background.writer.key
-        if action.kind == "put":
-            self.background.writer.release(action.key.decode(errors="replace"))
+        if action.request.is_write:
+            self.background.writer.release(action.request.key)
         return self.stepper.start_request(
-            f"{action.label} through {action.node}", lambda: self.requests.send(action)
+            f"{action.label} through {action.request.node}", lambda: self.requests.send(action)
         )
 
     def _undo_step(self) -> ActionSummary:
@@ -598,7 +598,7 @@ class WatchSession:
             self._has_replayed_hold = bool(self.simulation.background.writer.held_timers)
         elif isinstance(action, ManualRequest):
             for _, key in self._chosen_keys[-1:]:
-                if action.key == key.encode():  # An experiment has observed its own key since.
+                if action.request.key == key:  # An experiment has observed its own key since.
                     self.simulation.copies.follow(key)
 
     def _is_rewinding(self) -> bool:

@@ -29,13 +29,14 @@ from cluster.observe.sources.live import LiveSource
 from cluster.observe.sources.own_clusters import ClusterListing
 from cluster.observe.view.format import counted
 from cluster.observe.view.key_inspection import KeyCopy
-from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.key_operation import KeyOperation, describe_operation, pending_operation
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.runtime import clock
 from cluster.runtime.http_api.http_client import HttpApiClient, HttpApiError
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.values.fault_actions import FaultAction, FaultRequest
+from cluster.values.key_requests import Quorums
 from cluster.values.members import Address, NodeId
 from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
@@ -99,6 +100,8 @@ class LiveBackend:
         self._need: ClusterSpec | None = None
         self._master: NodeId | None = None
         """The node that was the master when the slide first referred to `master`."""
+        self.quorums = Quorums()
+        """The quorums of a cue's reads and writes."""
         self._facts: deque[Fact] = deque(maxlen=FACTS_MAX)
         self._key_writer: DemoSource | None = None
         self._cluster_tasks: list[asyncio.Task[None]] = []
@@ -146,7 +149,7 @@ class LiveBackend:
         slide: int = 0,  # noqa: ARG002
     ) -> IsNewCluster:
         """Reset the running cluster, or start a new one. Return True if a new cluster was started."""
-        self._master = None
+        self._master, self.quorums = None, Quorums()
         if self._lag_task is None:
             self._lag_task = asyncio.create_task(self._measure_event_loop_lag(), name="lag")
         reusable = not fresh and self._need is not None and self._need.matches(spec)
@@ -250,9 +253,21 @@ class LiveBackend:
             if act.fault is not None:
                 fault = await self._resolve_master(self._demo, act.fault)
                 return ActionResult(await self._inject(self._demo, fault))
+            if (request := act.request) is not None:
+                if request.node == MASTER:
+                    request = replace(request, node=await self._find_master(self._demo))
+                operation = pending_operation(request.with_default_quorums(self.quorums), self.now)
+                return ActionResult(await self._send_scripted(operation))
+            if act.quorums is not None:
+                self.quorums = act.quorums
+                return ActionResult("set the quorums")
             return ActionResult(await self._perform_cluster_action(self._demo, act))
         except LabError as error:
             raise TalkBackendError(str(error)) from None
+
+    async def _send_scripted(self, operation: KeyOperation) -> ActionSummary:
+        self.observe_key(operation.key)
+        return describe_operation(await self.send_operation(operation))
 
     async def _resolve_master(self, demo: Demo, fault: FaultAction) -> FaultAction:
         if MASTER not in fault.nodes:
@@ -322,11 +337,6 @@ class LiveBackend:
                 before = demo.workload.acknowledged
                 await demo.workload.write_extra_quiz_answers(int(count))
                 return f"{demo.workload.acknowledged - before:,} answers acknowledged"
-            case "write", (key, value, name):
-                node = await self._find_master(demo) if name == MASTER else NodeId(name)
-                self.observe_key(key)
-                operation = KeyOperation("put", key, value, node, self.now)
-                return describe_operation(await self.send_operation(operation))
             case "audit", ():
                 await demo.lab.wait_until_serving()
                 await demo.lab.wait_for_hint_delivery()

@@ -32,6 +32,7 @@ from cluster.observe.view.model import ClusterView
 from cluster.util.input_limits import read_file
 from cluster.util.undecodable import UNDECODABLE
 from cluster.values.fault_actions import convert_stored_verb
+from cluster.values.key_requests import convert_stored_request
 from talk.deck.model import Act, ClusterSpec, Deck, Slide, slide_actions
 from talk.deck.vocabulary import BEAM
 from talk.stage.backends.backend import (
@@ -130,7 +131,8 @@ class _SlideSegmentParser:
         keyword, _, rest = mark.label.partition(" ")
         if keyword in ("act", "did"):
             verb, space, arguments = rest.partition(" ")
-            rest = f"{convert_stored_verb(verb)}{space}{arguments}"
+            request = convert_stored_request(rest.split(" "))
+            rest = request.text if request else f"{convert_stored_verb(verb)}{space}{arguments}"
         visit = self._current_segment
         if keyword == "stretch":
             self._stretch = _parse_slowdown_factor(rest)

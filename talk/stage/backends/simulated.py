@@ -17,20 +17,21 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND, HeldTimer, ProfileName, TimeUs
 from cluster.facts.envelope import Fact
 from cluster.lab.lab_facts import LabError
-from cluster.observe.sources.simulated_keys import build_key_replicas, to_request, with_result
+from cluster.observe.sources.simulated_keys import build_key_replicas, with_result
 from cluster.observe.view.key_inspection import KeyCopy
-from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.key_operation import KeyOperation, describe_operation, pending_operation
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.inputs import HoldCommand
 from cluster.protocol.store.ring import build_architecture_ring
 from cluster.sim.interactive.commands import RequestResult, Setup, UserAction
 from cluster.sim.interactive.manual_faults import FaultRefusedError
-from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_versions
+from cluster.sim.interactive.manual_requests import ManualRequest, ReplicaQuery, stored_versions
 from cluster.sim.interactive.session import WORKLOAD_START_US, InteractiveSim
 from cluster.sim.simulator import START
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.sim.stepping.steps import STEP_SYNTAX, parse_step
 from cluster.values.fault_actions import FaultRequest
+from cluster.values.key_requests import Quorums
 from cluster.values.members import NodeId
 from cluster.values.rooms import Durability
 from talk.deck.model import Act, ClusterSpec
@@ -79,6 +80,8 @@ class SimulatedBackend:
         """
         self._master = ""
         """The node that was the master when the slide first referred to `master`."""
+        self.quorums = Quorums()
+        """The quorums of a cue's reads and writes."""
         self._quizzes: dict[str, tuple[Durability, int]] = {}
         """The keep mode and the number of acknowledged answers for each room that `fill` opened."""
 
@@ -107,7 +110,7 @@ class SimulatedBackend:
     ) -> IsNewCluster:
         """Start a new simulation, and run it until the nodes converge and the rooms have started."""
         self._worlds += 1
-        self._master = ""
+        self._master, self.quorums = "", Quorums()
         self._quizzes = {}
         self._nodes = spec.nodes
         setup = Setup(
@@ -155,6 +158,13 @@ class SimulatedBackend:
         if act.fault is not None:
             fault = act.fault.with_node_names(lambda name: self._resolve_node_name(watched, name))
             return ActionResult(self._apply_action(watched, fault))
+        if (request := act.request) is not None:
+            request = replace(request, node=NodeId(self._resolve_node_name(watched, request.node)))
+            operation = pending_operation(request.with_default_quorums(self.quorums), self.now)
+            return ActionResult(await self._send_scripted(watched, operation))
+        if act.quorums is not None:
+            self.quorums = act.quorums
+            return ActionResult("set the quorums")
         act = replace(act, args=tuple(self._resolve_node_name(watched, arg) for arg in act.args))
         return ActionResult(self._perform_action(watched, act))
 
@@ -203,8 +213,6 @@ class SimulatedBackend:
         match action.verb:
             case "put":
                 return self._write_quiz_answers(world, int(args[0]))
-            case "write":
-                return self._write_and_follow_key(world, *args)
             case "audit":
                 return self._check_for_lost_writes(world)
             case "fill":
@@ -252,11 +260,8 @@ class SimulatedBackend:
         )
         return f"{players.acknowledged - acknowledged_before:,} answers acknowledged"
 
-    def _write_and_follow_key(
-        self, world: InteractiveSim, key: str, value: str, node: str
-    ) -> ActionSummary:
-        operation = KeyOperation("put", key, value, NodeId(node), self.now)
-        self.observe_key(key)
+    async def _send_scripted(self, world: InteractiveSim, operation: KeyOperation) -> ActionSummary:
+        self.observe_key(operation.key)
         return describe_operation(self._run_operation(world, operation))
 
     def _run_operation(self, world: InteractiveSim, operation: KeyOperation) -> KeyOperation:
@@ -266,7 +271,7 @@ class SimulatedBackend:
             results.extend(world.requests.take_results())
             return bool(results)
 
-        self._apply_action(world, to_request(len(world.done), operation))
+        self._apply_action(world, ManualRequest(len(world.done), operation.request))
         self._run_until(has_finished, PUTS_WITHIN_US, f"the request for {operation.key}")
         return with_result(operation, results[0])
 

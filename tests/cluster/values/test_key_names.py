@@ -21,6 +21,7 @@ from cluster.values.key_names import (
     name_to_report,
     reported_name,
 )
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 
 
@@ -67,7 +68,7 @@ def test_fields_say_whether_a_name_is_cut_or_binary(
 
 def test_step_mode_uses_the_whole_name() -> None:
     key, label = "k" * 99 + "\xa0", "k" * 99 + r"\u00a0"
-    assert ManualRequest(1, "get", NodeId("n1"), key.encode()).label == f"get {label}"
+    assert ManualRequest(1, KeyRequest("get", key, node=NodeId("n1"))).label == f"get {label}"
     assert summarize_message(GetRequest(key.encode())) == f"get {label}"
     assert ("key", label) in message_fields(GetRequest(key.encode()))
     assert parse_step(f"drop n1 n2 write {key}").key == key

@@ -13,6 +13,7 @@ from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
+from cluster.values.key_requests import KeyRequest
 from tests.system.truth.judges.picture_checks import marks_of
 from tests.system.truth.judges.walk_checks import drawn_stop
 from tests.system.truth.runs.controlled_run import ControlledRun
@@ -117,7 +118,7 @@ async def test_escape_after_the_wipe_restarts_both_nodes_and_the_other_clients()
 @pytest.mark.slow
 async def test_experiment_leaves_the_key_of_the_user_alone() -> None:
     run = ReaderRun(operations_per_s=0)
-    run.send(ManualRequest(9, "put", "n1", b"cart", b"mine"))
+    run.send(ManualRequest(9, KeyRequest("put", "cart", "mine", "n1")))
     run.run(1).dashboard.keys.track_key("cart")
     calls = len(run.wiretap.calls)
     run.choose("lost hint")
@@ -160,7 +161,7 @@ def test_any_read_marks_the_reply_of_an_outdated_replica(coordinator) -> None:
     run.advance(30 * MS)
     run.dashboard.keys.track_key("cart")
     run.advance(120 * MS)
-    run.send(ManualRequest(1, "get", coordinator, b"cart", r=3))
+    run.send(ManualRequest(1, KeyRequest("get", "cart", node=coordinator, r=3)))
     run.run(1)
     for rows in (11, 5):
         stop = drawn_stop(run.scene, rows)

@@ -13,12 +13,13 @@ from cluster.config import MS, SECOND
 from cluster.facts.observer import DisksAudited
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import assess_health
-from cluster.observe.sources.simulated_keys import to_request, with_result
+from cluster.observe.sources.simulated_keys import with_result
 from cluster.observe.view.key_operation import KeyOperation, describe_operation
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.messages import DeleteRequest, ReadResponse
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.interactive.commands import Setup
+from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
@@ -70,7 +71,7 @@ class User:
     def put(self, key: str, node: str) -> KeyOperation:
         value = "v" * (len(self.operations) + 1)
         w = 1 if self.world.config.architecture.kind == "masterless" else 0
-        return self._perform(KeyOperation("put", key, value, NodeId(node), self.world.now, w=w))
+        return self._perform(KeyOperation("put", key, value, NodeId(node), at=self.world.now, w=w))
 
     def get(self, key: str, node: str) -> KeyOperation:
         return self._perform(KeyOperation("get", key, node=NodeId(node), at=self.world.now))
@@ -78,7 +79,7 @@ class User:
     def _perform(self, operation: KeyOperation) -> KeyOperation:
         view = self.view
         self.simulation.copies.follow(operation.key)
-        self.simulation.apply_action(to_request(len(self.operations), operation))
+        self.simulation.apply_action(ManualRequest(len(self.operations), operation.request))
         while not (results := self.simulation.requests.take_results()):
             self.wait(50 * MS)
         finished = annotate_stale_read(with_result(operation, results[0]), self.operations, view)
@@ -258,7 +259,7 @@ def test_write_is_called_lost_exactly_if_no_disk_has_it(architecture: str, seed:
         assert not any(user.disks_with(*write) for write in called_lost)
     user.end_all_faults()
     user.play(10)
-    saved = {(op.key, op.value) for op in user.operations if (op.kind, op.outcome) == ("put", "ok")}
+    saved = {(op.key, op.value) for op in user.operations if (op.verb, op.outcome) == ("put", "ok")}
     gone = {write for write in saved if not user.disks_with(*write)}
     replaced = {write for write in gone if was_read_for_a_change(user, *write)}
     assert len(user.view.clients.own_writes) == len(saved)

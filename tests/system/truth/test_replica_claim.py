@@ -21,6 +21,7 @@ from cluster.protocol.records.versions import merge
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.simulator import World
+from cluster.values.key_requests import KeyRequest
 from tests.system.truth.runs.delivery import StreamedCluster
 from tests.tui.dashboard.obedient_reader import ReaderRun, speed_up
 from tests.tui.screens.overview.simulated import SimulatedCluster
@@ -192,7 +193,9 @@ def test_writes_in_flight_do_not_change_the_statement(cluster_type) -> None:
     claims, outdated = set(), 0
     for number in range(200):
         if number % 5 == 0:
-            cluster.send(ManualRequest(number + 1, "put", owners[1], b"cart", b"%d" % number))
+            cluster.send(
+                ManualRequest(number + 1, KeyRequest("put", "cart", str(number), owners[1]))
+            )
         cluster.advance(20 * MS)
         claims.add(claim_of(cluster.view, cluster.now))
         outdated += has_outdated_card(cluster.view, cluster.now)

@@ -138,7 +138,7 @@ async def test_lesson_begins_after_the_initial_transfers() -> None:
 
 def test_reads_that_fail_for_the_same_reason_share_one_line() -> None:
     reads = tuple(
-        KeyOperation("get", "cat", "", NodeId(name), 0, outcome="failed", detail=detail)
+        KeyOperation("get", "cat", "", NodeId(name), outcome="failed", detail=detail)
         for name, detail in (("n2", "no master"), ("n3", "no master"), ("n4", "timeout"))
     )
     merged, other = (each.text[0][0] for each in outcome_paragraphs(StepOutcome(operations=reads)))

@@ -9,10 +9,10 @@ from unittest.mock import patch
 
 import pytest
 
+from cluster.values.key_requests import KeyRequest
 from talk.deck.model import line_text
 from talk.learn.lesson import LessonStep
 from tests.talk.learn.visitor import LESSONS, Visitor, visit
-from tui.actions.commands import GetKey, PutKey
 
 pytestmark = pytest.mark.slow
 BACKGROUND = re.compile(
@@ -39,9 +39,9 @@ def assert_buttons_match_text(visitor: Visitor) -> None:
     app, step = visitor.app, visitor.session.state.step
     words = words_of(step)
     for offer in app.offers(app.displayed_scene()):
-        if isinstance(offer.command, GetKey | PutKey):
+        if isinstance(offer.command, KeyRequest):
             assert offer.command.key in words, (step.title, offer.label)
-        if isinstance(offer.command, PutKey) and not step.is_challenge:
+        if isinstance(offer.command, KeyRequest) and offer.command.value and not step.is_challenge:
             assert offer.command.value in words, (step.title, offer.label)
 
 
@@ -49,11 +49,11 @@ def assert_enter_accepts_the_suggested_write(visitor: Visitor) -> None:
     app = visitor.app
     app.command_line.open_prompt("write")
     shown = app.offers(app.displayed_scene())[0].command
-    assert isinstance(shown, PutKey)
-    with patch.object(app.keys, "submit_operation") as submit:
+    assert isinstance(shown, KeyRequest)
+    with patch.object(app.keys, "submit_request") as submit:
         for _ in range(2):
             app.command_line.handle_key("enter", None)
-    submit.assert_called_once_with("put", shown.key, shown.value)
+    submit.assert_called_once_with(KeyRequest("put", shown.key, shown.value))
 
 
 @pytest.mark.long

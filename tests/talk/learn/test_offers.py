@@ -65,7 +65,7 @@ async def test_challenge_is_solved_without_typing(tmp_path: Path, number: int) -
 async def test_challenge_rejects_a_write_to_another_key(tmp_path: Path) -> None:
     async with visit(tmp_path, 14) as visitor:
         await visitor.play(f"menu key; key dog; {SOLUTIONS[14]}")
-        assert not any(each.kind == "put" for each in visitor.session.operations)
+        assert not any(each.is_write for each in visitor.session.operations)
         assert visitor.session.state.has_unsolved_challenge
 
 

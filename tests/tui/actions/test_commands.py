@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 import pytest
 
 from cluster.observe.view.glyphs import SETS
 from cluster.values.fault_actions import FaultAction
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.tui.story import QUIET, scene_at
+from tui.actions import commands
 from tui.actions.commands import (
     BY_NAME,
     COMMANDS,
     ExplainTerm,
-    GetKey,
     InvalidCommandError,
     ParsedCommand,
     PressKey,
-    PutKey,
     SeekTo,
     SetFilter,
     SetSpeed,
@@ -44,13 +46,14 @@ VIEW = scene_at(QUIET).view
         ("keys", PressKey("key")),
         ("metrics", PressKey("metrics")),
         ("split n1", FaultAction("split", (NodeId("n1"),))),
-        ("put cat it's  a cat", PutKey("cat", "it's  a cat")),
-        (r'put "a \"b\"" " c "', PutKey('a "b"', " c ")),
-        ("put --replace likes none", PutKey("likes", "none", replaces_typed=True)),
-        ("put '--replace' a b", PutKey("--replace", "a b")),
-        ("put 'a b' ''", PutKey("a b", "")),
-        ('put 猫 "a" or "b"', PutKey("猫", '"a" or "b"')),
-        ('get "a b"', GetKey("a b")),
+        ("put cat it's  a cat", KeyRequest("put", "cat", "it's  a cat")),
+        (r'put "a \"b\"" " c "', KeyRequest("put", 'a "b"', " c ")),
+        ("put --replace likes none", KeyRequest("put", "likes", "none", replaces_typed=True)),
+        ("put '--replace' a b", KeyRequest("put", "--replace", "a b")),
+        ("put 'a b' ''", KeyRequest("put", "a b", "")),
+        ('put 猫 "a" or "b"', KeyRequest("put", "猫", '"a" or "b"')),
+        ('get "a b"', KeyRequest("get", "a b")),
+        ("inc likes via n2 w=1", KeyRequest("increment", "likes", "1", NodeId("n2"), w=1)),
         ("explain", PressKey("explain")),
         ("explain hinted handoff", ExplainTerm("hinted handoff")),
         ("help quorum", ExplainTerm("quorum")),
@@ -100,8 +103,9 @@ def test_line_parses_to_its_command(line: str, meaning: ParsedCommand) -> None:
         ("slow n2", "as in `slow n1 200ms`"),
         ("slow n2 120s", "up to 60s"),
         ("room nowhere", "Unknown room 'nowhere'"),
-        ("put", ":put needs a key and a value"),
-        ("put cat", ":put needs a value"),
+        ("put", "Put needs a key, as in `put KEY VALUE`"),
+        ("put cat", "Put needs a value"),
+        ("delete cat via n9", "Unknown node 'n9'"),
         ('put "a cat meow', 'The key needs a closing "'),
         ('put "" meow', "can't be empty"),
         ("get ''", "can't be empty"),
@@ -112,6 +116,24 @@ def test_invalid_command_raises_a_one_line_error(line: str, message: str) -> Non
         parse_command(line, VIEW)
     assert message in str(refused.value)
     assert "\n" not in str(refused.value)
+
+
+def test_later_commands_take_no_abbreviation_from_another_command() -> None:
+    later = {"delete", "increment", "insert", "remove", "lww"}
+
+    def meaning(word: str) -> str:
+        try:
+            return commands._find_command(word).name
+        except InvalidCommandError as error:
+            return str(error)
+
+    earlier = {name: command for name, command in BY_NAME.items() if name not in later}
+    words = {name[:end] for name in earlier for end in range(1, len(name) + 1)}
+    with patch.object(commands, "BY_NAME", earlier):
+        before = {word: meaning(word) for word in words}
+    accepted = {word: name for word, name in before.items() if name in earlier}
+    assert {word: meaning(word) for word in accepted} == accepted
+    assert (meaning("i"), meaning("del"), meaning("dele")) == ("isolate", "deliver", "delete")
 
 
 def test_every_screen_and_every_fault_is_a_command() -> None:

@@ -10,16 +10,17 @@ import masterless
 from cluster.config import SECOND
 from cluster.lab.cluster_file import load_or_save_replica_count
 from cluster.lab.lab_facts import LabError
-from cluster.observe.sources.simulated_keys import to_request, with_result
-from cluster.observe.view.key_operation import KeyOperation, Quorums, describe_operation
+from cluster.observe.sources.simulated_keys import with_result
+from cluster.observe.view.key_operation import KeyOperation, describe_operation
 from cluster.observe.view.model import ClusterView
 from cluster.sim.interactive.commands import Setup
+from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import parse_fault
+from cluster.values.key_requests import InvalidRequestError, Quorums, parse_quorums
 from cluster.values.members import NodeId
 from masterless.cli.errors import CommandError
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster, see_text
-from tui.actions.commands import InvalidCommandError, parse_quorums
 from tui.dashboard.options import DashboardOptions
 
 
@@ -47,7 +48,7 @@ async def test_quorums_apply_to_later_operations_and_the_screen_rates_them() -> 
 
 @pytest.mark.parametrize("text", ["r=0", "r=1 r=2", "n=3", "1 1", "w=-1", "r=", "r=١"])
 def test_invalid_quorums_are_rejected(text: str) -> None:
-    with pytest.raises(InvalidCommandError):
+    with pytest.raises(InvalidRequestError):
         parse_quorums(text)
 
 
@@ -58,7 +59,7 @@ def test_simulation_uses_the_chosen_replicas_and_quorums() -> None:
     counts: list[int] = []
     for kind, r, w in (("put", 0, 0), ("put", 0, 5), ("get", 1, 0), ("get", 4, 0)):
         operation = KeyOperation(kind, "cat", "meow", NodeId("n1"), r=r, w=w)
-        watched.apply_action(to_request(len(counts), operation))
+        watched.apply_action(ManualRequest(len(counts), operation.request))
         watched.world.run(watched.world.now + SECOND // 2)
         counts.append(len(with_result(operation, watched.requests.take_results()[0]).replicas))
     assert counts == [3, 5, 1, 4]
@@ -69,12 +70,12 @@ def overwrite(fault: str, *, r: int, w: int, wait_s: int) -> KeyOperation:
     setup = Setup(1, 5, rooms=0, answers_per_s=0, profile="interactive", partitions=8)
     watched = InteractiveSim(setup)
     watched.world.run(watched.world.now + 4 * SECOND)
-    watched.apply_action(to_request(0, KeyOperation("put", "cart", "C", NodeId("n1"))))
+    watched.apply_action(ManualRequest(0, KeyOperation("put", "cart", "C", NodeId("n1")).request))
     watched.world.run(watched.world.now + SECOND)
     watched.apply_action(parse_fault(fault))
     watched.world.run(watched.world.now + wait_s * SECOND)
     operation = KeyOperation("put", "cart", "X", NodeId("n1"), r=r, w=w)
-    watched.apply_action(to_request(1, operation))
+    watched.apply_action(ManualRequest(1, operation.request))
     watched.world.run(watched.world.now + 12 * SECOND)
     return with_result(operation, watched.requests.take_results()[-1])
 

@@ -89,7 +89,7 @@ def test_wide_key_leaves_the_borders_in_place(size: tuple[int, int]) -> None:
     def right_edges(key: str) -> list[list[str]]:
         scene = next(scene for name, scene in scenes().items() if name.startswith("key "))
         assert scene.inspection is not None
-        operation = KeyOperation("put", key, key, NodeId("n1"), scene.now, outcome="ok")
+        operation = KeyOperation("put", key, key, NodeId("n1"), at=scene.now, outcome="ok")
         inspection = replace(scene.inspection, key=key)
         scene = replace(scene, operation=operation, followed_key=key, inspection=inspection)
         return [[row[-1] for row in paint(each, scene, *size).chars] for each in SCREENS]

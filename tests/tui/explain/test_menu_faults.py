@@ -17,6 +17,7 @@ from cluster.observe.view.model import ClusterView
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.fault_actions import FaultAction, parse_fault
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.runs.controlled_run import ControlledRun
 from tests.tui.dashboard.simulated_user import simulated_user
@@ -167,7 +168,7 @@ def test_request_of_the_user_replaces_the_picture_of_a_fault(fault: str) -> None
     run.dashboard.keys.track_key("alice")
     run.send(ObserveKey("alice"))
     assert not story_of(run.run(1).scene).has_client
-    run.send(ManualRequest(1, "put", NodeId("n1"), b"alice", b"one"))
+    run.send(ManualRequest(1, KeyRequest("put", "alice", "one", NodeId("n1"))))
     assert story_of(run.run(1).scene).has_client
 
 

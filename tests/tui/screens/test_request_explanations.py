@@ -8,6 +8,7 @@ from cluster.observe.fold.fold import fold
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.inputs import RequestRefused, SnapshotQuery
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from cluster.values.request_errors import error_remedy
 from tests.support.world import World
@@ -33,7 +34,7 @@ def test_sheet_gives_a_remedy_once() -> None:
 
 def test_long_key_does_not_displace_the_outcome_from_the_summary() -> None:
     cluster = SimulatedCluster(nodes=3, background_writes=False)
-    cluster.send(ManualRequest(1, "put", NodeId("n1"), b"x" * 200, b"tea"))
+    cluster.send(ManualRequest(1, KeyRequest("put", "x" * 200, "tea", NodeId("n1"))))
     scene = cluster.run(1).scene
     for size in ((40, 12), (60, 16), (80, 24)):
         text = "".join(paint_screen("messages", scene, *size).lines())

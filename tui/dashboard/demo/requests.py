@@ -41,6 +41,6 @@ def _trace_of(request: KeyOperation, at: Situation) -> CausalTrace | None:
         started = fact.payload
         if not isinstance(started, OperationStarted) or fact.node != request.node:
             continue
-        if started.kind == request.kind and is_about_key(started, request.key):
+        if started.kind == request.verb and is_about_key(started, request.key):
             return build_trace(index, fact, at.now)
     return None

@@ -449,7 +449,7 @@ class ExperimentRunner:
         operation = self._keys.operations.latest
         if operation is None or operation.at < run.began:
             return "you chose a key"
-        return "you sent your own write" if operation.kind == "put" else "you sent your own read"
+        return "you sent your own write" if operation.is_write else "you sent your own read"
 
     def _stop_if_disturbed(self, run: Run, at: Situation) -> None:
         if any(node.hold_expired_at > run.began for node in at.view.nodes.values()):

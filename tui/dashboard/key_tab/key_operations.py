@@ -19,6 +19,7 @@ from cluster.observe.view.key_operation import KeyOperation, KeyStore
 from cluster.observe.view.model import ClusterView
 from cluster.runtime.tasks import TaskSet
 from cluster.values.key_names import is_text
+from cluster.values.key_requests import KeyRequest, is_amount
 from cluster.values.members import NodeId
 from tui.actions.data import WORKLOAD_PREFIX
 from tui.explain.stale_reads import annotate_stale_read
@@ -52,17 +53,19 @@ def choose_coordinator(
     return next(healthy, candidates[0] if candidates else None)
 
 
-def validation_error(operation: KeyOperation) -> str:
-    """Return the reason why an operation can't be sent, or an empty string."""
-    if not operation.key:
+def validation_error(request: KeyRequest) -> str:
+    """Return the reason why a request can't be sent, or an empty string."""
+    if not request.key:
         return "the key is empty"
-    if max(len(operation.key), len(operation.value)) > LINE_MAX:
+    if max(len(request.key), len(request.value), len(request.write_id)) > LINE_MAX:
         return f"the dashboard accepts keys and values of up to {LINE_MAX} characters"
-    if not is_text(operation.key + operation.value):
+    if not is_text(request.key + request.value + request.write_id):
         return "the dashboard doesn't accept control characters"
-    if not (0 <= operation.r <= QUORUM_MAX and 0 <= operation.w <= QUORUM_MAX):
+    if request.verb == "increment" and not is_amount(request.value):
+        return "the amount is not a whole number"
+    if not (0 <= request.r <= QUORUM_MAX and 0 <= request.w <= QUORUM_MAX):
         return f"a quorum must be between 1 and {QUORUM_MAX}"
-    if operation.kind == "put" and operation.key.startswith(WORKLOAD_PREFIX):
+    if request.is_write and request.key.startswith(WORKLOAD_PREFIX):
         return f"keys that start with {WORKLOAD_PREFIX} are reserved for the quiz workload"
     return ""
 

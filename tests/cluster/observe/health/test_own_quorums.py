@@ -6,9 +6,11 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.observe.health.verdict import brief_verdict
-from cluster.observe.sources.simulated_keys import to_request, with_result
-from cluster.observe.view.key_operation import KeyOperation, Quorums
+from cluster.observe.sources.simulated_keys import with_result
+from cluster.observe.view.key_operation import KeyOperation
 from cluster.sim.interactive.commands import AdvanceTime
+from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.key_requests import Quorums
 from cluster.values.members import NodeId
 from tests.tui.screens.overview.simulated import SimulatedCluster
 
@@ -16,7 +18,7 @@ pytestmark = pytest.mark.slow
 
 
 def succeeds(cluster: SimulatedCluster, operation: KeyOperation) -> bool:
-    response = cluster.respond_to(to_request(1, operation))
+    response = cluster.respond_to(ManualRequest(1, operation.request))
     results = list(response.results)
     while not results:
         response = cluster.respond_to(AdvanceTime(response.now + SECOND // 2, 10 * SECOND))

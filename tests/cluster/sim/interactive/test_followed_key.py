@@ -25,6 +25,7 @@ from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.sim.stepping.steps import StepCommand
 from cluster.values.fault_actions import FaultAction, parse_fault
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.tui.draw.every_screen import paint
 from tui.actions.faults import split_offers
@@ -57,7 +58,7 @@ class Viewer:
         self.send(parse_fault(text))
 
     def put(self, key: str, value: str, node: NodeId = N1) -> None:
-        self.send(ManualRequest(1, "put", node, key.encode(), value.encode()))
+        self.send(ManualRequest(1, KeyRequest("put", key, value, node)))
 
     def wait(self, duration_us: int) -> None:
         command = AdvanceTime(self.now + duration_us, 10 * SECOND)

@@ -29,6 +29,7 @@ from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.sim.stepping.steps import StepCommand
 from cluster.values.fault_actions import parse_fault
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from masterless.cli.commands import sim
 
@@ -66,7 +67,7 @@ def test_a_link_written_by_hand_is_parsed() -> None:
 @settings(max_examples=40)
 @given(st.text(TYPED, min_size=1), st.text(TYPED), st.integers(0, 1_800 * SECOND))
 def test_a_link_keeps_any_key_value_and_time(key: str, value: str, at: int) -> None:
-    put = ManualRequest(-1, "put", NodeId("n2"), key.encode(), value.encode(), w=1)
+    put = ManualRequest(-1, KeyRequest("put", key, value, NodeId("n2"), w=1))
     link = ReplayLink(replace(QUIET, replicas=2), ((START + at, put),), START + at, "abc", "ring")
     assert parse_link(f"#{format_link(link)}") == link
 
@@ -90,7 +91,7 @@ def test_punctuation_after_a_link_is_ignored(suffix: str) -> None:
 
 def test_punctuation_in_a_final_value_is_kept() -> None:
     ((_, put),) = parse_link("#do=9+put+n1+k+hot!").actions
-    assert put == ManualRequest(-1, "put", NodeId("n1"), b"k", b"hot!")
+    assert put == ManualRequest(-1, KeyRequest("put", "k", "hot!", NodeId("n1")))
 
 
 @pytest.mark.parametrize(
@@ -110,7 +111,9 @@ def test_a_shared_run_gives_the_same_facts() -> None:
     first = WatchSession()
     first.handle_command(QUIET)
     facts = play(first, 2.000_003)
-    facts += first.handle_command(ManualRequest(1, "put", NodeId("n1"), b"a b", b"c")).facts
+    facts += first.handle_command(
+        ManualRequest(1, KeyRequest("put", "a b", "c", NodeId("n1")))
+    ).facts
     facts += play(first, 2.5) + first.handle_command(parse_fault("kill n3")).facts
     facts += play(first, 4)
     assert play(opened(f"#{format_link(ReplayLink(QUIET, first.timed_actions))}"), 4) == facts

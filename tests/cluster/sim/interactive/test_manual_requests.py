@@ -22,6 +22,7 @@ from cluster.sim.interactive.manual_requests import (
 from cluster.sim.interactive.session import WORKLOAD_START_US, WatchSession
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import FaultAction
+from cluster.values.key_requests import KeyRequest, RequestVerb
 from cluster.values.members import NodeId
 
 pytestmark = pytest.mark.slow
@@ -49,7 +50,7 @@ class User:
 
     def request(
         self,
-        kind: Literal["put", "get"],
+        kind: RequestVerb,
         node: str,
         value: bytes = b"",
         wait_us: int = SECOND // 2,
@@ -57,7 +58,9 @@ class User:
     ) -> RequestResult:
         self._number += 1
         answer = self.session.handle_command(
-            ManualRequest(self._number, kind, NodeId(node), b"cat", value, **options)
+            ManualRequest(
+                self._number, KeyRequest(kind, "cat", value.decode(), NodeId(node), **options)
+            )
         )
         self.facts += answer.facts
         self.results += answer.results
@@ -106,7 +109,7 @@ def test_put_through_an_unresponsive_node_ends_without_a_write(
 
 def test_put_keeps_a_counter_unless_it_may_replace_it() -> None:
     user = User(3)
-    user.request("put", "n1", increments=True)
+    user.request("increment", "n1", b"1")
     refused = operation_from_result(user.request("put", "n2", b"text"))
     assert (refused.outcome, refused.detail) == ("failed", TYPED_VALUE_DETAIL)
     user.request("put", "n2", b"text", replaces_typed=True)

@@ -9,6 +9,7 @@ from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.simulator import START
 from cluster.sim.stepping.steps import StepState, parse_step
 from cluster.values.fault_actions import FAULT_VERBS, parse_fault
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 
 
@@ -18,7 +19,7 @@ def action(simulation: InteractiveSim, line: str) -> UserAction:
     if verb == "put" or verb == "get":
         node, key, *value = words
         number = len(simulation.done) + 1
-        return ManualRequest(number, verb, NodeId(node), key.encode(), "".join(value).encode())
+        return ManualRequest(number, KeyRequest(verb, key, "".join(value), NodeId(node)))
     return parse_fault(line) if verb in FAULT_VERBS else parse_step(line)
 
 

@@ -25,6 +25,7 @@ from cluster.sim.interactive.session import InteractiveSim, WatchSession
 from cluster.sim.simulator import START
 from cluster.sim.stepping.steps import StepCommand, StepState, StepVerb, parse_step
 from cluster.values.fault_state import FaultRefusedError
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.cluster.sim.stepping.support import action, play, stepping
 
@@ -340,7 +341,9 @@ def check_forecast(simulation: InteractiveSim, state: StepState) -> None:
     )
     if match is not None:
         node, number = NodeId(match[2]), len(simulation.done) + 1
-        simulation.apply_action(ManualRequest(number, "get", node, b"cat", r=int(bool(match[1]))))
+        simulation.apply_action(
+            ManualRequest(number, KeyRequest("get", "cat", node=node, r=int(bool(match[1]))))
+        )
         requests = [m for m in state_of(simulation).messages if m.kind == "request"]
         replies = play(simulation, requests[-1].to_command("deliver").text).messages
         assert f"got {match[3]}" in [m.label for m in replies if m.sender == node]

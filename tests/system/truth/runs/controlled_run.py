@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from cluster.config import MS
-from cluster.observe.sources.simulated_keys import to_request, with_result
+from cluster.observe.sources.simulated_keys import with_result
+from cluster.sim.interactive.manual_requests import ManualRequest
 from tests.system.truth.judges.walk_checks import DashboardRun
 from tests.system.truth.runs.scenarios import Scenario
 from tests.system.truth.runs.schedules import Schedule
@@ -30,7 +31,7 @@ class ControlledRun(DashboardRun):
 
     async def perform(self, operation, _view):
         self._results.clear()
-        self.send(to_request(1, operation))
+        self.send(ManualRequest(1, operation.request))
         while not self._results:
             self.advance(10 * MS)
         return with_result(operation, self._results[0])

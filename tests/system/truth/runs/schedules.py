@@ -16,6 +16,7 @@ from cluster.config import MS, SECOND
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.fault_actions import FaultAction, toggle_if_repeated
+from cluster.values.key_requests import KeyRequest
 from tests.system.truth.runs.delivery import StreamedCluster
 from tests.system.truth.runs.scenarios import (
     Scenario,
@@ -130,4 +131,4 @@ class ScheduleRun(StreamedCluster):
         self.written.append(value)
         self._written_at = self.now
         node, key = self._rng.choice(running), self.schedule.key.encode()
-        self.send(ManualRequest(len(self.written), "put", node, key, value.encode()))
+        self.send(ManualRequest(len(self.written), KeyRequest("put", key.decode(), value, node)))

@@ -9,6 +9,7 @@ from cluster.config import MS
 from cluster.observe.health.findings import cluster_state
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.runs.delivery import StreamedCluster
 from tui.screens.large import screen as large
@@ -27,7 +28,7 @@ def banner_of(cluster: StreamedCluster) -> str:
 
 
 def send(cluster: StreamedCluster, kind, node: str, value: str = "", key: str = "cart") -> None:
-    cluster.send(ManualRequest(cluster.now, kind, NodeId(node), key.encode(), value.encode()))
+    cluster.send(ManualRequest(cluster.now, KeyRequest(kind, key, value, NodeId(node))))
     cluster.run(2)
 
 

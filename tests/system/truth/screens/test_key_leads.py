@@ -12,6 +12,7 @@ from cluster.observe.health.problems.rooms import check_rooms
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.view.names import ScreenName
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.judges.picture_checks import PictureCheck, marks_of
 from tests.system.truth.judges.walk_checks import DashboardRun, drawn_stop
@@ -67,7 +68,7 @@ def test_totals_name_other_clients_only_if_those_caused_them(operations_per_s, k
 def test_note_about_the_hints_agrees_with_the_disks(answers_per_s: int, size) -> None:
     cluster = SimulatedCluster(profile="interactive", answers_per_s=answers_per_s).run("kill n2")
     for number in range(0 if answers_per_s else 30):  # The user is no other client.
-        cluster.send(ManualRequest(number, "put", NodeId("n1"), b"key%d" % number, b"tea"))
+        cluster.send(ManualRequest(number, KeyRequest("put", f"key{number}", "tea", NodeId("n1"))))
     text = "".join(paint_screen("overview", cluster.run(10).scene, *size).lines())
     hosts = cluster.session.simulation.world.hosts.values()
     keys = [key for host in hosts for _, _, key, _ in host.disk.hints()]

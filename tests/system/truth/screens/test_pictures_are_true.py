@@ -13,6 +13,7 @@ from cluster.observe.fold.episodes import recorder, reports
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.simulator import START
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.judges.picture_checks import PictureCheck
 from tests.system.truth.judges.picture_judge import RULES, Judge
@@ -141,7 +142,7 @@ def test_sees_cell_names_the_dead_peers_and_not_one_that_has_left() -> None:
 def test_caption_names_the_drawn_key_when_the_cards_follow_another_one() -> None:
     cluster = StreamedCluster(profile="interactive", answers_per_s=20)
     cluster.send(ObserveKey("hello"))
-    cluster.send(ManualRequest(1, "put", NodeId("n1"), b"hello", b"world"))
+    cluster.send(ManualRequest(1, KeyRequest("put", "hello", "world", NodeId("n1"))))
     cluster.run(1, "kill n4", 3, "start n4", 10)
     for _ in range(40):
         cluster.advance(500 * MS)

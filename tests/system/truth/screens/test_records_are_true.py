@@ -9,6 +9,7 @@ from cluster.observe.details import key_copies
 from cluster.observe.health.findings import cluster_state
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.judges.picture_checks import PictureCheck
 from tests.system.truth.runs.delivery import StreamedCluster
@@ -34,7 +35,7 @@ def check_of(*steps, architecture="masterless", key="") -> PictureCheck:
 def send(cluster: StreamedCluster, kind, node: str, value: str = "") -> None:
     """Read or write the key `cat`, whose replicas are n3, n4 and n5."""
     cluster.send(ObserveKey("cat"))
-    cluster.send(ManualRequest(cluster.now, kind, NodeId(node), b"cat", value.encode()))
+    cluster.send(ManualRequest(cluster.now, KeyRequest(kind, "cat", value, NodeId(node))))
     cluster.run(2)
 
 
@@ -67,7 +68,7 @@ def test_record_of_another_key_is_shown_until_it_is_repaired() -> None:
     assert check.judged["corrupt"]
     assert host_fault_labels(run.view, record.node)
     assert cluster_state(run.view, run.now) == "DEGRADED"
-    run.send(ManualRequest(99, "get", record.node, b"cart"))
+    run.send(ManualRequest(99, KeyRequest("get", "cart", node=record.node)))
     run.run(3)
     (record,), (rewrite,) = run.view.damaged_records, check.wiretap.rewrites
     assert record.repair.sender in (rewrite.source, "")

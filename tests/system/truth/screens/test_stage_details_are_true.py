@@ -15,6 +15,7 @@ from cluster.observe.state.incident_accounts import IncidentAccount, incident_ac
 from cluster.observe.view.glyphs import SETS
 from cluster.protocol.messages import Ping
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.judges.number_checks import WatchedCluster
 from tui.screens.recovery.chart import FIGURE_COLUMNS
@@ -109,7 +110,9 @@ def test_details_of_finished_stages_are_true(profile: str, steps: tuple, expecte
     for step in steps:
         if step == WRITE:
             for number in range(8):
-                cluster.send(ManualRequest(number, "put", NodeId("n1"), b"key%d" % number, b"tea"))
+                cluster.send(
+                    ManualRequest(number, KeyRequest("put", f"key{number}", "tea", NodeId("n1")))
+                )
         else:
             cluster.run(step)
     scene = cluster.scene

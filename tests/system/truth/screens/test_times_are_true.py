@@ -12,6 +12,7 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import HintsDelivered
 from cluster.observe.stories.story import operation_result
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import MemberState, NodeId
 from tests.system.truth.judges.figure_ledger import CountedCluster
 from tests.system.truth.runs.delivery import StreamedCluster
@@ -107,7 +108,7 @@ def test_check_that_an_outage_fails_names_the_outage() -> None:
 
 def test_caption_of_another_keys_request_omits_the_users_value() -> None:
     cluster = cluster_of(3)
-    cluster.send(ManualRequest(1, "put", NodeId("n1"), b"cart", b"beer"))
+    cluster.send(ManualRequest(1, KeyRequest("put", "cart", "beer", NodeId("n1"))))
     scene = cluster.run(1).scene
     drawn = pictured_story(scene, followed_copies(scene)).drawn
     scene = cluster.run("kill n3", 2).scene

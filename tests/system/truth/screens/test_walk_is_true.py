@@ -17,6 +17,7 @@ from cluster.protocol.store.arrivals import ArrivalLog
 from cluster.protocol.store.replica import Replica
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.key_requests import KeyRequest
 from tests.system.truth.judges.walk_checks import DashboardRun
 from tests.system.truth.runs.scenarios import Scenario
 from tests.system.truth.runs.schedules import Schedule
@@ -59,7 +60,9 @@ class Run(DashboardRun):
         return self.run(3)
 
     def write(self, value: bytes) -> None:
-        self.send(ManualRequest(len(self.wiretap.calls), "put", "n1", b"cart", value))
+        self.send(
+            ManualRequest(len(self.wiretap.calls), KeyRequest("put", "cart", value.decode(), "n1"))
+        )
 
 
 def is_poll(fact: Fact) -> bool:

@@ -7,8 +7,8 @@ import re
 import pytest
 
 from cluster.config import MS
-from cluster.observe.view.key_operation import Quorums
 from cluster.protocol.messages import GetRequest
+from cluster.values.key_requests import KeyRequest, Quorums
 from tests.tui.dashboard.obedient_reader import ReaderRun, named_key, speed_up
 from tui.dashboard.actions import SHOWING_PAST
 
@@ -129,7 +129,7 @@ async def test_keys_do_nothing_in_a_window_that_shows_nothing() -> None:
 
 async def test_own_write_is_the_reason_for_the_end() -> None:
     run = await at_step("hint", "will miss")
-    run.dashboard.keys.submit_operation("put", "cart", "mine")
+    run.dashboard.keys.submit_request(KeyRequest("put", "cart", "mine"))
     await run.wait(1)
     assert "you sent your own write" in run.strip
 

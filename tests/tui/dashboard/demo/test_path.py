@@ -12,6 +12,7 @@ from cluster.facts.node import FaultInjected
 from cluster.protocol.messages import PutRequest
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.key_requests import KeyRequest
 from tests.system.truth.judges.walk_checks import drawn_stop
 from tests.tui.dashboard.lesson_judge import LessonJudge, unexplained_terms
 from tests.tui.dashboard.obedient_reader import FRAME_US, ReaderRun, speed_up, strip_rows
@@ -360,7 +361,7 @@ async def test_line_ends_the_users_own_faults_and_the_path_continues(faults) -> 
 @pytest.mark.slow
 async def test_line_asks_for_a_write_of_the_users_own_key() -> None:
     run = ReaderRun()
-    run.send(ManualRequest(9, "put", "n1", b"a|b", b"mine"))
+    run.send(ManualRequest(9, KeyRequest("put", "a|b", "mine", "n1")))
     run.dashboard.keys.track_key("a|b")
     run.send(ObserveKey("a|b"))
     await run.wait(1)

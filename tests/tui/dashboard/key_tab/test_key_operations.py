@@ -21,6 +21,7 @@ from cluster.observe.view.key_operation import (
 )
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.store.ring import partition_of
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from cluster.values.replicas import ReplicaJson
 from tests.tui.headless import FakeHands, dashboard, letters, see, see_cluster, see_notice
@@ -61,7 +62,7 @@ async def test_prompt_writes_through_the_selected_node_and_follows_the_key() -> 
         await see_cluster(pilot)
         await pilot.press("down", "down", "w", *letters("k 猫"), "enter", *letters('"q"'), "enter")
         await see(pilot, lambda: bool(store.requests) and not app.keys.operations.busy)
-        assert store.requests == [KeyOperation("put", "k 猫", '"q"', NodeId("n2"), QUIET)]
+        assert store.requests == [KeyOperation("put", "k 猫", '"q"', NodeId("n2"), at=QUIET)]
         scene = app.displayed_scene()
         assert scene.followed_key == "k 猫"
         assert scene.operation is not None
@@ -79,7 +80,7 @@ async def test_nothing_is_written_while_the_display_shows_the_past() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         await pilot.press("space")
-        app.keys.submit_operation("put", "cat", "meow")
+        app.keys.submit_request(KeyRequest("put", "cat", "meow"))
         assert (app.displayed_scene().notice, app.keys.operations.latest) == (SHOWING_PAST, None)
 
 
@@ -99,8 +100,8 @@ async def test_invalid_input_sends_nothing() -> None:
             app.on_paste(Paste(text + "x" * (LINE_MAX + 1)))
             await pilot.press("enter")
             assert app.displayed_scene().notice == TOO_LONG
-        app.keys.submit_operation("put", "quiz/answer1", "x")
-        app.keys.submit_operation("put", "a", "\x1b[2J")
+        app.keys.submit_request(KeyRequest("put", "quiz/answer1", "x"))
+        app.keys.submit_request(KeyRequest("put", "a", "\x1b[2J"))
         assert (app.keys.operations.latest, app.keys.followed_key) == (None, "")
     assert store.requests == []
 

@@ -14,6 +14,7 @@ from cluster.sim.interactive.commands import ObserveKey, Setup
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.cluster.sim.interactive.test_session import play
 from tui.draw.frame import Frame
@@ -27,7 +28,7 @@ from tui.screens.registry import paint_screen
 def test_every_tab_doubles_a_backslash_once() -> None:
     key, session = r"a\xff", WatchSession(Setup(3, 5, rooms=0, answers_per_s=0))
     facts = play(session, START + 5 * SECOND)
-    write = ManualRequest(1, "put", NodeId("n1"), key.encode(), b"v")
+    write = ManualRequest(1, KeyRequest("put", key, "v", NodeId("n1")))
     for command in (ObserveKey(key), write):
         facts += session.handle_command(command).facts
     view = fold(ClusterView(), facts + play(session, START + 6 * SECOND))

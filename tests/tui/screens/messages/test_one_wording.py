@@ -16,7 +16,8 @@ from cluster.observe.view.model import ClusterView
 from cluster.observe.view.names import ScreenName
 from cluster.protocol.messages import GetRequest, PutRequest, ReplicaWrite, WriteResponse
 from cluster.protocol.store.ring import partition_of
-from cluster.sim.interactive.commands import ManualRequest, Setup
+from cluster.sim.interactive.commands import Setup
+from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.sim.stepping.contents import message_label
 from cluster.values.fault_actions import parse_fault
@@ -44,8 +45,8 @@ class Cluster:
     def request(self, operation: KeyOperation, *, is_own: bool = True) -> None:
         if is_own:
             self.operations.append(replace(operation, at=self.simulation.world.now, outcome="ok"))
-        number, value = len(self.simulation.done) + 1, operation.value.encode()
-        self.simulation.apply_action(ManualRequest(number, operation.kind, N2, b"cart", value))
+        number = len(self.simulation.done) + 1
+        self.simulation.apply_action(ManualRequest(number, operation.request))
         self.run(SECOND // 2)
 
     def scene(self) -> Scene:

@@ -11,6 +11,7 @@ from cluster.config import MS
 from cluster.sim.interactive.commands import ObserveKey
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.fault_actions import parse_fault
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.runs.scenarios import ARCHITECTURES, CAN_DRAIN, COMMANDS, HOLDER, parse_step
 from tests.tui.screens.overview.simulated import SimulatedCluster
@@ -104,7 +105,7 @@ def test_caption_of_a_drain_lasts_until_the_drain_is_undone() -> None:
 
 def test_read_that_waits_for_every_replica_has_the_configured_quorum() -> None:
     cluster = SimulatedCluster(background_writes=False)
-    cluster.send(ManualRequest(1, "get", NodeId("n1"), b"missing"))
+    cluster.send(ManualRequest(1, KeyRequest("get", "missing", node=NodeId("n1"))))
     scene = replace(cluster.run(1).scene, followed_key="missing")
     copies = followed_copies(scene)
     drawn = pictured_story(scene, copies).drawn
@@ -129,7 +130,7 @@ def test_a_key_that_a_split_brain_lost_is_not_blamed_on_its_replicas() -> None:
     cluster = SimulatedCluster(architecture="failover", background_writes=False)
     cluster.send(ObserveKey("seat"))
     cluster.run("split n1,n2", 3)
-    cluster.send(ManualRequest(1, "put", NodeId("n3"), b"seat", b"ada"))
+    cluster.send(ManualRequest(1, KeyRequest("put", "seat", "ada", NodeId("n3"))))
     cluster.run(1, "heal", 4)
     caption = explain_moment(cluster.view, cluster.now, followed_copies(cluster.scene))
     assert caption.wordings[0][0].startswith("seat is lost")

@@ -15,6 +15,7 @@ from cluster.observe.view.followed_key import FollowedKey, ObservedCopy
 from cluster.observe.view.glyphs import ascii_only
 from cluster.observe.view.text_width import text_width
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.judges.owner_checks import BAR, panel_text
 from tests.tui.picture import assert_golden_body, assert_known_roles
@@ -274,7 +275,7 @@ def test_packet_loss_does_not_explain_a_killed_node() -> None:
 def test_a_write_into_a_network_split_is_never_drawn_as_arrived() -> None:
     cluster = SimulatedCluster().run("split n1,n2")
     split_at, endings = cluster.now, set()
-    cluster.send(ManualRequest(1, "put", NodeId("n4"), b"cart", b"ham"))
+    cluster.send(ManualRequest(1, KeyRequest("put", "cart", "ham", NodeId("n4"))))
     for _ in range(20):
         cluster.advance(50 * MS)
         trace = retained_traces(cluster.scene).playing

@@ -16,6 +16,7 @@ from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.stories.sequence import operation_label_variants
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from tests.system.truth.judges.owner_checks import panel_text
@@ -107,7 +108,7 @@ def test_message_to_an_unreadable_node_is_unknown_and_not_lost() -> None:
 @pytest.mark.slow
 def test_copy_of_an_unreadable_node_is_on_its_own_lifeline_and_in_order() -> None:
     cluster = InspectedCluster(unreadable="n3", nodes=3)
-    cluster.send(ManualRequest(1, "put", NodeId("n1"), b"cart", b"tea", w=3))
+    cluster.send(ManualRequest(1, KeyRequest("put", "cart", "tea", NodeId("n1"), w=3)))
     story = story_of(replace(cluster.run(1).scene, followed_key="cart"))
     holders = []
     for step in story.steps:
@@ -177,7 +178,7 @@ def test_writes_keep_their_first_row_and_a_forward_is_explained() -> None:
 @pytest.mark.slow
 def test_fault_after_the_users_write_has_its_picture_and_an_offer() -> None:
     def write() -> None:
-        cluster.send(ManualRequest(1, "put", NodeId("n1"), b"cart", b"beer"))
+        cluster.send(ManualRequest(1, KeyRequest("put", "cart", "beer", NodeId("n1"))))
 
     def scene_after(*steps: str | int) -> Scene:
         return replace(cluster.run(*steps).scene, followed_key="cart", writable=True)

@@ -20,6 +20,7 @@ from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden, assert_known_roles
 from tui.draw.frame import Frame
@@ -69,7 +70,7 @@ class Cluster:
         self.wait(3)
 
     def put(self, value: bytes, node: NodeId) -> None:
-        self.send(ManualRequest(1, "put", node, b"cart", value))
+        self.send(ManualRequest(1, KeyRequest("put", "cart", value.decode(), node)))
         self.wait(1)
 
 

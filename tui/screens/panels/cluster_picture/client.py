@@ -37,9 +37,9 @@ def client_box(scene: Scene) -> ClientBox | None:
     if operation is None:
         return None
     result, role = _RESULTS[operation.outcome]
-    if operation.kind == "get" and operation.outcome == "ok":
+    if operation.verb == "get" and operation.outcome == "ok":
         result = f"got {', '.join(operation.values)}"
-    if operation.kind == "put" and operation.outcome == "failed":
+    if operation.is_write and operation.outcome == "failed":
         result = "refused"
     changes = (mark.at for mark in scene.view.marks if mark.kind in ("fault", "heal"))
     is_earlier = any(operation.at < at <= scene.now for at in changes)
@@ -57,7 +57,7 @@ def client_box(scene: Scene) -> ClientBox | None:
 
 def _has_missed_saved_write(read: KeyOperation, copies: KeyCopies) -> bool:
     """Return whether a read returned an older value than one that any client had saved before it."""
-    if read.kind != "get" or read.outcome != "ok":
+    if read.is_write or read.outcome != "ok":
         return False
     newest = {value for copy in copies.nodes.values() if copy.is_newest for value in copy.values}
     saved = (
@@ -72,15 +72,10 @@ def _has_missed_saved_write(read: KeyOperation, copies: KeyCopies) -> bool:
 
 
 def _request_text(operation: KeyOperation) -> str:
-    if operation.kind == "get":
-        return f"read {escape_key(operation.key)}"
-    if operation.increments:
-        return f"{escape_key(operation.key)} + 1"
-    return (
-        f"{escape_key(operation.key)} = {operation.value}"
-        if operation.value
-        else f"write {escape_key(operation.key)}"
-    )
+    key = escape_key(operation.key)
+    if operation.verb == "put" and not operation.value:
+        return f"write {key}"
+    return operation.row.arrow.format(key=key, value=operation.value)
 
 
 def _latest_operation(scene: Scene) -> KeyOperation | None:
@@ -104,8 +99,8 @@ def _latest_operation(scene: Scene) -> KeyOperation | None:
     outcome = _TRACED_OUTCOMES[write.outcome]
     if outcome == "pending" and has_exited(scene.view, write.node, scene.now):
         outcome = "unknown"
-    return KeyOperation("put", copies.key, write.value, write.node, write.began, outcome)
+    return KeyOperation("put", copies.key, write.value, write.node, at=write.began, outcome=outcome)
 
 
 def _is_trace_of(operation: KeyOperation, write: KeyWrite) -> bool:
-    return operation.kind == "put" and operation.node == write.node
+    return operation.is_write and operation.node == write.node
