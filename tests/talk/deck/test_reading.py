@@ -156,7 +156,7 @@ def test_every_verb_is_parsed(name: str) -> None:
         "COUNT": ("20",),
         "KEY": ("cart",),
         "r=R": ("r=1",),
-        "w=W": ("w=1",),
+        "[w=W]": ("w=1",),
         "ROOM": ("room-7",),
         "PAIR": ("two-masters",),
         "SHARE": ("20%",),
