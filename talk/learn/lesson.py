@@ -131,10 +131,13 @@ class Lesson(Struct, frozen=True):
     """The cues and claims, with one slide for each step."""
 
     @property
+    def is_challenge(self) -> bool:
+        return all(step.is_challenge for step in self.steps)
+
+    @property
     def label(self) -> str:
         """The kind and the number, such as "Lesson 3" or "Challenge 11"."""
-        is_challenge = all(step.is_challenge for step in self.steps)
-        return f"{'Challenge' if is_challenge else 'Lesson'} {self.number}"
+        return f"{'Challenge' if self.is_challenge else 'Lesson'} {self.number}"
 
     @property
     def progress_id(self) -> str:
@@ -171,7 +174,11 @@ class _PathError(DeckError):
 
 
 def open_lessons(path: Path = BUNDLED) -> tuple[Lesson, ...]:
-    """Read one lesson, or all lessons of a directory in name order. Raise `DeckError` on failure."""
+    """Read one lesson, or all lessons of a directory in name order. Raise `DeckError` on failure.
+
+    Links use the numbers of the bundled lessons, so a new one gets the next number. It is still
+    listed before the challenges.
+    """
     paths = _lesson_files(path) if path.is_dir() else [path]
     if not paths:
         raise _PathError(path, "this directory contains no lessons (.md files)")
@@ -182,6 +189,8 @@ def open_lessons(path: Path = BUNDLED) -> tuple[Lesson, ...]:
         except OSError as error:
             raise _PathError(file, error.strerror or str(error)) from None
         lessons.append(read_lesson(text, str(file), number))
+    if path == BUNDLED:
+        lessons.sort(key=lambda lesson: lesson.is_challenge)
     return tuple(lessons)
 
 

@@ -76,7 +76,8 @@ class LessonMenu:
             longer = 10 * typed + digit % 10
             number = longer if 0 < longer <= len(self.lessons) else digit
             if number <= len(self.lessons):
-                self.highlighted, self._typed = number - 1, number
+                numbers = [lesson.number for lesson in self.lessons]
+                self.highlighted, self._typed = numbers.index(number), number
 
     def try_handle_click(self, target: object) -> bool:
         if not isinstance(target, str) or not target.startswith(LESSON_TARGET):

@@ -134,7 +134,8 @@ async def test_page_key_that_cannot_move_is_answered_and_not_queued(tmp_path: Pa
 
 @pytest.mark.slow
 async def test_page_down_does_not_reveal_the_hint_of_a_challenge(tmp_path: Path) -> None:
-    async with tutorial(tmp_path / "progress", open_lessons()[10]) as reader:
+    challenge = next(each for each in open_lessons() if each.is_challenge)
+    async with tutorial(tmp_path / "progress", challenge) as reader:
         await reader.press("enter")
         await reader.press("pagedown")
         assert (reader.state.hint, reader.state.outcomes) == (0, {})

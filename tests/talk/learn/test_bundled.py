@@ -94,6 +94,12 @@ def test_progress_that_earlier_releases_saved_still_names_the_same_lessons() -> 
     ]  # fmt: skip
 
 
+def test_lessons_keep_their_numbers_and_precede_the_challenges() -> None:
+    assert all(lesson.name.startswith(f"{lesson.number}-") for lesson in LESSONS)
+    assert [lesson.number for lesson in LESSONS[-5:]] == [11, 12, 13, 14, 15]
+    assert not any(lesson.is_challenge for lesson in LESSONS[:-5])
+
+
 @pytest.mark.parametrize("choice_count", [2, 3])
 def test_right_answers_are_spread_evenly_over_the_positions(choice_count: int) -> None:
     steps = (s for lesson in LESSONS for s in lesson.steps if len(s.choices) == choice_count)

@@ -21,7 +21,7 @@ from talk.learn.session import LessonSession
 from talk.learn.state import LessonState
 from tests.talk.learn.support import short_lesson, tutorial
 
-LESSONS = open_lessons()
+LESSONS = {lesson.number: lesson for lesson in open_lessons()}
 ATTEMPTS = {
     11: ("isolate n2; wait 10", "kill n2; wait 3"),
     12: ("drop n1 client reply; put n1 a; get n2", "drop client n1 request; put n1 a; get n2"),
@@ -44,7 +44,7 @@ number after the value is the write quorum.
 
 
 async def play(number: int, attempt: str) -> LessonState:
-    session = LessonSession(LESSONS[number - 1], SimulatedLessonBackend(1))
+    session = LessonSession(LESSONS[number], SimulatedLessonBackend(1))
     user, key = LessonUserActions(lambda: session), session.state.step.tracked_key
     try:
         while session.state.phase == "preparing":
@@ -70,7 +70,7 @@ async def play(number: int, attempt: str) -> LessonState:
 
 
 def test_every_challenge_has_attempts_and_hints() -> None:
-    assert [each.number for each in LESSONS if each.steps[0].hints] == list(ATTEMPTS)
+    assert [each.number for each in LESSONS.values() if each.steps[0].hints] == list(ATTEMPTS)
 
 
 @pytest.mark.slow
@@ -91,7 +91,7 @@ def test_wait_in_step_mode_is_rejected() -> None:
 @pytest.mark.slow
 @pytest.mark.long
 async def test_challenge_is_solved_on_the_step_screen_after_an_undo(tmp_path: Path) -> None:
-    async with tutorial(tmp_path / "progress", LESSONS[11]) as reader:
+    async with tutorial(tmp_path / "progress", LESSONS[12]) as reader:
         await reader.press("enter")
         assert "good news" not in reader.screen
         await reader.press("enter")
@@ -107,12 +107,12 @@ async def test_challenge_is_solved_on_the_step_screen_after_an_undo(tmp_path: Pa
         assert "SIMULATED" in reader.screen
         await reader.press("colon", *"get cat", "enter")
         await reader.until(lambda: "Solved." in reader.screen)
-    assert CompletedLessons(tmp_path / "progress").names == {LESSONS[11].progress_id}
+    assert CompletedLessons(tmp_path / "progress").names == {LESSONS[12].progress_id}
 
 
 @pytest.mark.slow
 async def test_reader_produces_a_stale_read_and_recovers_from_a_wrong_drop(tmp_path: Path) -> None:
-    async with tutorial(tmp_path / "progress", LESSONS[8]) as reader:
+    async with tutorial(tmp_path / "progress", LESSONS[9]) as reader:
         await reader.press("enter")
         for keys in (("enter", "enter"), ("colon", *"quorum w=1 r=1", "enter"), ("d",)):
             await reader.press(*keys)

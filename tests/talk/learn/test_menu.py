@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from talk.learn.menu import DIGITS, LessonMenu
 from talk.learn.progress import CompletedLessons
@@ -13,7 +14,7 @@ from tui.dashboard.options import DashboardOptions
 
 @pytest.mark.slow
 async def test_only_starting_a_lesson_stops_the_demo(tmp_path) -> None:
-    lessons = (short_lesson(), short_lesson("quorum", "majority"))
+    lessons = (short_lesson(), replace(short_lesson("quorum", "majority"), number=2))
     menu, injector = LessonMenu(lessons, CompletedLessons(tmp_path / "progress")), FakeHands()
     injector.go.set()
     options = DashboardOptions(screen="events", tutorial=True, lesson_list=lambda: menu)
@@ -35,8 +36,17 @@ async def test_only_starting_a_lesson_stops_the_demo(tmp_path) -> None:
 
 def test_digits_form_a_number_while_such_a_lesson_exists(tmp_path) -> None:
     actions = {str(digit % 10): action for action, digit in DIGITS.items()}
-    for typed, number in {"12": 12, "10": 10, "0": 10, "19": 9, "123": 3, "211": 11}.items():
-        menu = LessonMenu([short_lesson()] * 15, CompletedLessons(tmp_path / "progress"))
+    lessons = [replace(short_lesson(), number=n) for n in (*range(1, 11), 16, *range(11, 16))]
+    for typed, number in {
+        "12": 12,
+        "16": 16,
+        "10": 10,
+        "0": 10,
+        "19": 9,
+        "123": 3,
+        "211": 11,
+    }.items():
+        menu = LessonMenu(lessons, CompletedLessons(tmp_path / "progress"))
         for digit in typed:
             menu.handle_action(actions[digit])
-        assert menu.highlighted + 1 == number
+        assert menu.lesson.number == number
