@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Struct
 
@@ -18,6 +18,8 @@ allows for the merge of 64 replicas that have each reached `DataConfig.context_e
 TypeName = Literal["counter", "set", "map", "register", "lww"]
 """Name of a CRDT type in `cluster.protocol.records.crdt`."""
 Kind = Literal["value", "deleted", TypeName, "room"]
+TOMBSTONE: Final = "tombstone"
+"""The text that every screen shows for a sibling of the kind `deleted`."""
 
 
 class RoomRecordJson(Struct, frozen=True):

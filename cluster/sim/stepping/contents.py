@@ -12,6 +12,7 @@ from cluster.protocol.records.versions import Sibling, Versions, node_of_actor
 from cluster.sim.stepping.steps import MessageKind
 from cluster.values.key_names import format_key, name_of_key
 from cluster.values.members import MemberState
+from cluster.values.replicas import TOMBSTONE
 from cluster.values.typed_text import subtotals_text, typed_text
 
 _KINDS: Final[dict[type, MessageKind]] = {
@@ -42,6 +43,12 @@ def display_values(versions: Versions) -> tuple[str, ...]:
     return tuple(_sibling_text(each) for each in versions.siblings if each.value is not None)
 
 
+def stored_values(versions: Versions) -> tuple[str, ...]:
+    """Return the values of a key followed by its tombstone, which a read doesn't return."""
+    has_tombstone = any(each.value is None for each in versions.siblings)
+    return display_values(versions) + (TOMBSTONE,) * has_tombstone
+
+
 def _sibling_text(sibling: Sibling) -> str:
     value = sibling.value or b""
     if (state := decode_crdt_state(sibling)) is not None:
@@ -57,6 +64,10 @@ def format_subtotals(versions: Versions) -> str:
 
 def format_values(versions: Versions) -> str:
     return " | ".join(display_values(versions)) or "no value"
+
+
+def format_stored(versions: Versions) -> str:
+    return " | ".join(stored_values(versions)) or "no value"
 
 
 def format_version_vector(versions: Versions) -> str:
@@ -84,9 +95,9 @@ def message_label(kind: MessageKind, body: object, *, answers_write: bool = Fals
         case m.Refusal(error=error) if answers_write:
             return f"refused ({error})"
         case m.ReplicaWrite(hint_for=owner) if owner:
-            return f"hint {format_values(content.versions)} for {owner}"
+            return f"hint {format_stored(content.versions)} for {owner}"
         case m.ReplicaWrite() | m.Accept():
-            return f"{kind} {format_values(content.versions)}"
+            return f"{kind} {format_stored(content.versions)}"
         case _:
             summary = summarize_message(body)
     if not summary:
@@ -103,14 +114,15 @@ def summarize_message(body: object) -> str:
             return summarize_message(inner)
         case m.PutRequest(key, value):
             return f"put {name_of_key(key).label} = {format_key(value)}"
-        case m.GetRequest(key):
-            return f"get {name_of_key(key).label}"
+        case m.GetRequest(key) | m.DeleteRequest(key):
+            verb = "get" if isinstance(body, m.GetRequest) else "delete"
+            return f"{verb} {name_of_key(key).label}"
         case m.UpdateRequest(key):
             return f"update {name_of_key(key).label}"
         case m.ReplicaRead():
             return name_of_key(body.key).label
         case m.ReplicaValue():
-            return format_values(body.versions) if display_values(body.versions) else "(none)"
+            return format_stored(body.versions) if body.versions.siblings else "(none)"
         case m.ReadResponse():
             return (
                 f"got {format_values(body.versions)}"
@@ -135,7 +147,7 @@ def message_fields(body: object) -> tuple[tuple[str, str], ...]:
     versions, outcome = getattr(body, "versions", None), getattr(body, "outcome", "")
     fields = {
         "key": name_of_key(message_key(body)).label,
-        "value": format_values(versions) if versions else format_key(getattr(body, "value", b"")),
+        "value": format_stored(versions) if versions else format_key(getattr(body, "value", b"")),
         "subtotals": format_subtotals(versions) if versions else "",
         "version": format_version_vector(versions) if versions else "",
         "hint for": getattr(body, "hint_for", ""),
@@ -146,6 +158,6 @@ def message_fields(body: object) -> tuple[tuple[str, str], ...]:
         "acks from" if outcome else "read from": ", ".join(getattr(body, "replicas", ())),
         "error": getattr(body, "refused", "") or getattr(body, "detail", ""),
     }
-    if isinstance(body, m.PutRequest):
+    if isinstance(body, m.PutRequest | m.DeleteRequest):
         fields["replaces"] = format_version_vector(Versions(body.context, ()))
     return tuple((name, value) for name, value in fields.items() if value)

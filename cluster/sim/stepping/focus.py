@@ -25,6 +25,7 @@ from cluster.sim.stepping.contents import (
     format_state,
     format_values,
     join_words,
+    stored_values,
     summarize_message,
 )
 from cluster.sim.stepping.gate import MessageGate, SentMessage
@@ -374,7 +375,7 @@ class RequestTracker:
                 "" if name in owners or hints or not owners else "not a replica",
             )
             note = ", ".join(filter(None, notes))
-            yield StepReplica(name, display_values(versions), versions.context, newest, note)
+            yield StepReplica(name, stored_values(versions), versions.context, newest, note)
 
     def _is_newest(self, versions: Versions, versions_by_node: dict[str, Versions]) -> bool:
         """Return whether a replica is at least as new as all stored ones."""

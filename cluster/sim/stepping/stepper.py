@@ -16,7 +16,7 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import MemberChanged
 from cluster.protocol.records.versions import EMPTY, Versions, same_versions
 from cluster.sim.simulator import World
-from cluster.sim.stepping.contents import format_state, format_values, message_fields
+from cluster.sim.stepping.contents import format_state, format_stored, message_fields
 from cluster.sim.stepping.explanation import StepEvents, explain_step
 from cluster.sim.stepping.focus import Probe, RequestTracker, UserRequest
 from cluster.sim.stepping.gate import (
@@ -240,7 +240,7 @@ class Stepper:
         return [
             StepNote(
                 node,
-                f"stored {format_values(versions)}{causes.get(node, ' in the background')}",
+                f"stored {format_stored(versions)}{causes.get(node, ' in the background')}",
             )
             for node, versions in self._focus.versions_by_node(key).items()
             if not same_versions(old_versions.get(node, EMPTY), versions)

@@ -14,9 +14,9 @@ from cluster.values.members import NodeId
 
 
 def action(simulation: InteractiveSim, line: str) -> UserAction:
-    """Parse `put NODE KEY VALUE`, `get NODE KEY`, a fault or a step command."""
+    """Parse `put NODE KEY VALUE`, `get NODE KEY`, `delete NODE KEY`, a fault or a step command."""
     verb, *words = line.split()
-    if verb == "put" or verb == "get":
+    if verb == "put" or verb == "get" or verb == "delete":
         node, key, *value = words
         number = len(simulation.done) + 1
         return ManualRequest(number, KeyRequest(verb, key, "".join(value), NodeId(node)))

@@ -23,7 +23,7 @@ from cluster.sim.interactive.commands import AdvanceTime, Rewind, Setup
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import InteractiveSim, WatchSession
 from cluster.sim.simulator import START
-from cluster.sim.stepping.steps import StepCommand, StepState, StepVerb, parse_step
+from cluster.sim.stepping.steps import StepCommand, StepMessage, StepState, StepVerb, parse_step
 from cluster.values.fault_state import FaultRefusedError
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
@@ -432,3 +432,17 @@ def test_nodes_keep_their_roles_when_the_last_node_is_killed() -> None:
     after = play(simulation, "kill n4")
     assert after.roles == before.roles
     assert after.replicas[1:] == before.replicas[1:]
+
+
+@pytest.mark.slow
+def test_delete_writes_a_tombstone_that_a_read_does_not_return() -> None:
+    simulation = stepping()
+    state = play(simulation, "delete n4 cat; deliver; deliver n4 n5 write; drop n4 n3 write")
+    labels = [each.label for each in state.history if isinstance(each, StepMessage)]
+    assert labels == ["delete cat", "write tombstone", "write tombstone"]
+    shown = {replica.node: replica.values for replica in state.replicas}
+    assert shown == {"n4": ("tombstone",), "n5": ("tombstone",), "n3": ("old",)}
+    state = play(simulation, "deliver; deliver; get n4 cat")
+    while state.messages:
+        state = play(simulation, "deliver")
+    assert state.progress == "returned no value"
