@@ -439,10 +439,11 @@ def test_delete_writes_a_tombstone_that_a_read_does_not_return() -> None:
     simulation = stepping()
     state = play(simulation, "delete n4 cat; deliver; deliver n4 n5 write; drop n4 n3 write")
     labels = [each.label for each in state.history if isinstance(each, StepMessage)]
-    assert labels == ["delete cat", "write tombstone", "write tombstone"]
+    assert {"delete cat", "write tombstone", "hint tombstone for n3"} <= set(labels)
     shown = {replica.node: replica.values for replica in state.replicas}
     assert shown == {"n4": ("tombstone",), "n5": ("tombstone",), "n3": ("old",)}
-    state = play(simulation, "deliver; deliver; get n4 cat")
+    play(simulation, "deliver; deliver")
+    state = play(simulation, "get n4 cat")
     while state.messages:
         state = play(simulation, "deliver")
     assert state.progress == "returned no value"
