@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from textwrap import shorten
 from typing import Final
 
 from msgspec.structs import replace
@@ -114,10 +113,23 @@ def paint_footer(frame: Frame, stage: SlideScene, keys: StyledText | None = None
     else:
         frame.text_right(right, y, position, "muted")
     text = urgent or _progress_dots(stage, middle.width)
+    if stage.part and is_rule_free and not (stage.typed or stage.notice or stage.preparing):
+        _paint_long_part(frame, stage, rule, middle.width)
     if middle.width > 12 and text:
         x = (frame.width - text_width(text)) // 2
         x = max(middle.x, min(x, middle.right - text_width(text)))
         frame.text(x, y, fit(text, middle.width), "accent" if urgent else "muted")
+
+
+def _paint_long_part(frame: Frame, stage: SlideScene, rule: Box, footer_width: int) -> None:
+    """Draw the current part on the rule, if the footer has no room for its name."""
+    title = _part_title(stage)
+    if footer_width < text_width(title) <= rule.width - 2:
+        paint_centred(frame, rule, rule.y, f" {title} ", "muted")
+
+
+def _part_title(stage: SlideScene) -> str:
+    return f"Part {stage.part}: {stage.parts[stage.part - 1]}"
 
 
 def _paint_data_source_label(
@@ -147,7 +159,8 @@ def _progress_dots(stage: SlideScene, width: int) -> str:
     """Return a progress indicator that has one dot for each part of the talk.
 
     The dots up to the current part are filled, and the name of the current part follows them. If both
-    don't fit, the part's number replaces the dots. If the deck has no parts, return the next slide's title instead.
+    don't fit, the part's number replaces the dots, or else the name is omitted. If the deck has no
+    parts, return the next slide's title instead.
     """
     is_ascii = stage.scene.glyphs == "ascii"
     if not stage.parts:
@@ -157,5 +170,4 @@ def _progress_dots(stage: SlideScene, width: int) -> str:
     if not stage.part:
         return dots
     name = stage.parts[stage.part - 1]
-    numbered = shorten(f"Part {stage.part}: {name}", max(1, width), placeholder="…")
-    return first_fitting([f"{dots}  {name}"], width) or numbered
+    return first_fitting([f"{dots}  {name}", _part_title(stage), dots], width)

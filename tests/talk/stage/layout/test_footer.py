@@ -22,8 +22,9 @@ SCENE = SlideScene(
 
 
 def test_long_part_is_named() -> None:
-    footer = paint_slide(SCENE, 80, 24).lines()[-1]
-    assert "Part 4: How the architecture" in footer
+    rule, footer = paint_slide(SCENE, 80, 24).lines()[-2:]
+    assert f"Part 4: {SCENE.parts[3]}" in rule
+    assert "…" not in footer
     assert "live cluster" in footer
 
 
@@ -38,5 +39,5 @@ def test_long_notice_is_whole_beside_the_label_of_a_recording(notes_page: int | 
 def test_long_notice_leaves_the_part_and_the_position_visible() -> None:
     rule, footer = paint_slide(replace(SCENE, notice="x" * 50), 80, 24).lines()[-2:]
     assert "x" * 50 in rule
-    assert "Part 4" in footer
+    assert "●─●─●─●─○─○─○" in footer
     assert "18 / 31" in footer
