@@ -43,7 +43,7 @@ IGNORED_COMMANDS: Final = (
 """presenterm commands that are accepted but ignored, because the stage chooses its own layout."""
 DECK_SETTINGS: Final = ("duration", "fallback", "intro", "code_url", "node_choice")
 """Settings that apply to the whole deck."""
-TALK_SETTINGS: Final = (*DECK_SETTINGS, "stage", "part", "question", "appendix", "plan")
+TALK_SETTINGS: Final = (*DECK_SETTINGS, "stage", "part", "question", "appendix", "keywords", "plan")
 """All keys that a `talk:` comment accepts."""
 FRONT_MATTER_KEYS: Final = ("title", "sub_title", "author", "authors", "event", "location", "date")
 IGNORED_FRONT_MATTER_KEYS: Final = ("options", "theme")

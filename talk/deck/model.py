@@ -364,6 +364,8 @@ class Slide(Struct, frozen=True):
     """The text of `title` with its styles. It can be empty for a title without styles."""
     subtitle_runs: tuple[StyledRun, ...] = ()
     """The text of `subtitle` with its styles. It can be empty for a subtitle without styles."""
+    keywords: str = ""
+    """The words by which a search of the prepared answers finds this slide, best first."""
 
     @property
     def styled_title(self) -> tuple[StyledRun, ...]:

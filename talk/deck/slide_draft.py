@@ -234,7 +234,7 @@ class SlideDraft:
         return text.lower() in TRUE
 
     def add_setting(self, item: DeckSetting) -> None:
-        """Record a slide setting: `stage`, `part`, `question`, `appendix` or `plan`."""
+        """Record a slide setting: `stage`, `part`, `question`, `appendix`, `keywords` or `plan`."""
         if item.key in self._settings:
             raise self._source.error(item.line, f"{item.key} is set twice on this slide")
         self._settings[item.key] = item
@@ -346,6 +346,7 @@ class SlideDraft:
             note_steps=tuple(step for step, text in notes.items() for _ in split_paragraphs(text)),
             title_runs=title,
             subtitle_runs=subtitle,
+            keywords=settings["keywords"].text if "keywords" in settings else "",
         )
 
     def _footnotes_with_reveal_steps(self) -> list[Block]:

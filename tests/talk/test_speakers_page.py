@@ -19,6 +19,7 @@ from textual.events import Key
 from textual.keys import _character_to_key
 
 from cluster.config import MS, SECOND
+from cluster.observe.stories.last_join import modulo_moved_share
 from masterless.cli.commands.talk import BUNDLED_DECK, bundled_outline
 from talk.deck.model import is_in_main_sequence
 from talk.stage.app import StageApp, StageOptions
@@ -102,8 +103,16 @@ PREPARED_ANSWERS = [
         [["?12", "Enter"], ["Space"]],
         ["moved here with its state"],
     ),
+    Answer("What about Mnesia?", [["?mnesia", "Enter"]], ["you repair it"]),
+    Answer("What does gossip cost?", [["?gossip", "Enter"]], ["failure detection"]),
+    Answer("Why not modulo?", [["?modulo", "Enter"]], ["one replica per key", "moves 50% of them"]),
+    Answer("How are replicas repaired?", [["?repair", "Enter"]], ["Merkle trees"]),
+    Answer("What if a paused master wakes up?", [["?paused master", "Enter"]], ["fencing token"]),
+    Answer(
+        "What if writes conflict?", [["?conflict", "Enter"], ["Space"], ["Space"]], ["siblings"]
+    ),
 ]
-"""The answers to the questions that `?` lists, for which the page has no rows."""
+"""The answers to the questions that `?` finds, for which the page has no rows."""
 ANSWERS = [*PREPARED_ANSWERS, *read_answers()]
 
 
@@ -178,6 +187,16 @@ def test_every_prepared_question_has_an_answer() -> None:
     first_steps = ["".join(answer.steps[0]) for answer in ANSWERS]
     asked = {int(match[1]) for keys in first_steps if (match := re.match(r"\?(\d+)Enter", keys))}
     assert asked == {slide.question for slide in DECK.slides if slide.question}
+
+
+def test_every_question_and_appendix_slide_has_keywords() -> None:
+    extra = [slide for slide in DECK.slides if not is_in_main_sequence(slide)]
+    assert [slide.title for slide in extra if not slide.keywords] == []
+
+
+def test_modulo_slide_quotes_the_dashboards_share_for_three_replicas() -> None:
+    (slide,) = (slide for slide in DECK.slides if slide.title == "Why a ring?")
+    assert f"modulo still moves {modulo_moved_share(5, 6, 3):.0%} of them" in repr(slide.cues)
 
 
 @pytest.mark.parametrize("answer", ANSWERS, ids=question_of)

@@ -195,6 +195,7 @@ keyboard shortcuts:
   Space  Go to the next step, or finish a recorded or simulated one
   Tab    Skip the rest of the slide; so do F5 and Esc
   Left   Show the picture of the previous step; the cluster keeps running
+  ?      List the prepared answers; type to search them, and press Enter
   D      Open the dashboard on the slide's cluster; D or q returns
   E      Open the dashboard on five Elixir nodes, on the Q & A slide
   e      Show or hide the notes of the current step; Space pages

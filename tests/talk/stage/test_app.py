@@ -108,7 +108,8 @@ async def test_question_mark_opens_the_question_list_and_back_closes_it() -> Non
     )
     async with app.run_test(size=(80, 24)) as pilot:
         await pilot.press("question_mark", "down", "down")
-        assert (len(app.slide_scene().questions), app.slide_scene().chosen) == (2, 2)
+        listed = app.slide_scene().questions
+        assert (len(listed.answers), listed.selected.question) == (2, 2)
         await pilot.press("left")
         assert not app.slide_scene().questions
         assert app.performance.director.place == 0

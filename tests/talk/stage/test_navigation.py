@@ -120,9 +120,9 @@ async def test_presenter_view_follows_the_displayed_slide(speaker: Speaker) -> N
         ("space space space backward", "return to the running step of: Three", 3, True, False),
         ("space space space backward backward", "show the next step", 2, False, False),
         ("space space backward backward", "show the next slide", 2, False, False),
-        ("space ask 1 forward space", "return to the talk: Two", 2, False, False),
-        ("space ask 1 forward backward", "run this slide from its beginning", 2, True, True),
-        ("space space ask 1 forward backward", "next slide: Three", 3, True, True),
+        ("space ask after forward space", "return to the talk: Two", 2, False, False),
+        ("space ask after forward backward", "run this slide from its beginning", 2, True, True),
+        ("space space ask after forward backward", "next slide: Three", 3, True, True),
     ],
 )
 async def test_presenter_view_announces_what_the_next_key_does(
@@ -150,7 +150,7 @@ async def test_slide_does_not_show_the_previous_cluster_while_its_own_starts(
 async def test_after_a_question_only_an_unfinished_slide_restarts_and_says_so(
     speaker: Speaker, keys: str, is_finished: bool, way_back: str
 ) -> None:
-    assert await speaker.press(f"{keys} ask 1 forward {way_back}") == 2
+    assert await speaker.press(f"{keys} ask after forward {way_back}") == 2
     assert (speaker.app.slide_scene().notice == UNFINISHED) != is_finished
     assert await speaker.press("space") == (3 if is_finished else 2)
 
@@ -222,7 +222,7 @@ async def test_escape_closes_the_notes_before_it_skips(speaker: Speaker) -> None
 async def test_talk_continues_after_a_question_without_skipping_a_demonstration(
     speaker: Speaker, keys: str, way_back: str, following: int
 ) -> None:
-    assert await speaker.press(f"{keys} ask 1 forward {way_back}") == 2
+    assert await speaker.press(f"{keys} ask after forward {way_back}") == 2
     assert speaker.talk.renewed == 2
     assert await speaker.press("space") == following
     assert speaker.talk.past_slide is None
@@ -231,7 +231,7 @@ async def test_talk_continues_after_a_question_without_skipping_a_demonstration(
 async def test_slide_does_not_inherit_the_faults_of_a_question(speaker: Speaker) -> None:
     inheriting = DEMO.replace("start nodes=2 answers=1 fresh\n", "")
     speaker.talk.replace_deck(read(TEXT.replace(f"Three{DEMO}", f"Three{inheriting}")), 0)
-    assert await speaker.press("before space space ask 1 forward space space space space") == 3
+    assert await speaker.press("before space space ask after forward space space space space") == 3
     assert [run.state for run in speaker.talk.director.runs] == ["done"]
 
 
@@ -285,7 +285,7 @@ async def test_talk_offers_to_resume_after_a_crash(speaker: Speaker, keys: str) 
 
 
 async def test_offer_names_a_question_as_a_question(speaker: Speaker) -> None:
-    await speaker.press("ask 1 forward")
+    await speaker.press("ask after forward")
     second = Speaker()
     await second.press("before")
     assert second.app.slide_scene().notice == "press y to resume at question 1, 0:00"
