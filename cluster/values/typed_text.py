@@ -5,12 +5,10 @@ from __future__ import annotations
 from ast import literal_eval
 from typing import Final
 
-from cluster.values.replicas import TypeName
-
 EMPTY_SET: Final = "{}"
 
 
-def typed_text(kind: TypeName, reported: str) -> str:
+def typed_text(kind: str, reported: str) -> str:
     """Return "7" for a counter, or "milk, tea" for a set. The result can have control characters.
 
     `reported` is the value in the form in which a node reports it, which can be cut off.

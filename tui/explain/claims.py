@@ -127,7 +127,8 @@ def audit_result(mark: ClaimMark, figure: str, brief: str) -> GuaranteeResult:
 
 def _check_own_writes(scene: Scene) -> GuaranteeResult | None:
     """Return the result of looking for the user's acknowledged writes on the disks."""
-    fates = [write.fate for write in scene.view.clients.own_writes]
+    writes = scene.view.clients.own_writes
+    fates = [write.fate for write in writes]
     if not fates:
         return None
     mark: ClaimMark = "yes"
@@ -136,6 +137,8 @@ def _check_own_writes(scene: Scene) -> GuaranteeResult | None:
         mark, count = "no", fates.count("lost")
     elif "missing" in fates:
         mark, count, state = "open", fates.count("missing"), "missing"
+    elif discarded := sum(write.is_discarded for write in writes):
+        mark, count, state = "no", discarded, "discarded"
     elif _is_data_missing(scene):
         mark = "pending"
     figure = f"{count} of {len(fates)} {state}"

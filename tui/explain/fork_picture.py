@@ -23,7 +23,7 @@ from cluster.observe.view.key_inspection import KeyInspection
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.records.versions import join_contexts, node_of_actor
 from cluster.values.members import NodeId
-from cluster.values.replicas import Context
+from cluster.values.replicas import Context, SiblingJson
 
 _POINTER_US: Final = 15 * SECOND
 """Time after the end of a conflict for which the Overview still points to its picture."""
@@ -158,7 +158,11 @@ def _has_distinct_values(fork: Fork) -> bool:
 
 
 def _is_caused_by_split(view: ClusterView, fork: Fork, now: int) -> bool:
-    versions = [branch.siblings[0] for branch in fork.branches]
+    return are_separated_by_split(view, [branch.siblings[0] for branch in fork.branches], now)
+
+
+def are_separated_by_split(view: ClusterView, versions: Sequence[SiblingJson], now: int) -> bool:
+    """Return whether some versions were all written during one split, each on its own side."""
     writers = [NodeId(each.replica) for each in versions]
     times = [each.written_at for each in versions]
     heals = [mark.at for mark in view.marks if mark.kind == "heal"]

@@ -53,6 +53,9 @@ MarkKind = Literal[
     "stores",  # The node's copy of the followed key has `values`.
     "lacks",  # The node's copy of the followed key doesn't have `values`. Without them, it has none.
     "concurrent",  # The nodes have had several versions of the followed key.
+    "subtotal",  # The node's copy of the followed counter has `count` from the node `about`.
+    "lost merge",  # Last-write-wins discards `values` on the node. `code` is "saved" if that write was.
+    "had type",  # The followed key has had a typed value of the kind `code`.
     "value changed",  # The node's copy of the followed key changed from `before` to `values`.
     "corrupt",  # The nodes' records of the key `code` are corrupt.
     "record repaired",  # The node's corrupt record of the key `code` was replaced, by `about` if that is stated.

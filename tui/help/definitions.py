@@ -144,6 +144,10 @@ TERMS: Final = (
     Term("key", ("value",),
          "The name under which a value is stored. The hash of a key selects its partition.",
          "", ("partition", "replica", "sibling"), "key", "applications/keys"),
+    Term("last-write-wins", ("LWW", "last write wins"),
+         "A merge rule that keeps only the concurrent write with the latest timestamp.",
+         "It discards acknowledged writes even if all clocks are right. A wrong clock only changes the winner.",
+         ("sibling", "CRDT", "version vector"), "key", "concepts/conflicts"),
     Term("latency", ("p99", "p95", "p50", "percentile"),
          "The time from a request to its response. 99% of requests are faster than the p99 latency, and half "
          "are faster than the p50 latency.",

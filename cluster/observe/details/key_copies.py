@@ -8,6 +8,7 @@ client was told is saved makes no other copy outdated.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from typing import Final, Literal
 
 from msgspec import Struct
@@ -19,6 +20,7 @@ from cluster.observe.details.key_writes import (
     KeyWrite,
     VersionId,
     key_writes,
+    record_values,
     unquoted_text,
     version_id_of,
 )
@@ -38,7 +40,8 @@ from cluster.values.fault_amounts import describe_amount
 from cluster.values.faults import FAULTS
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
-from cluster.values.replicas import Arrival, Context, ReplicaJson
+from cluster.values.replicas import Arrival, Context, MergedValue, ReplicaJson, SiblingJson
+from cluster.values.typed_text import subtotals_text
 
 CopyState = Literal[
     "current",
@@ -123,6 +126,27 @@ class NodeCopy(Struct, frozen=True):
     """Whether the copy has just replaced a corrupt record."""
     clock_offset_us: int = 0
     """The injected offset of the clock that stamped the copy's only value."""
+    versions: tuple[SiblingJson, ...] = ()
+    """The siblings that the node stores. A typed value can consist of several."""
+    merged: MergedValue | None = None
+    """The typed value, if the node reports it. Otherwise, `values` has each of its siblings."""
+    discarded: tuple[SiblingJson, ...] = ()
+    """The siblings that no read returns, because they lose under last-write-wins."""
+
+    @property
+    def live_versions(self) -> tuple[SiblingJson, ...]:
+        return tuple(each for each in self.versions if each.kind != "deleted")
+
+    @property
+    def kind(self) -> str:
+        """The kind that all values have, such as "value" or "counter", or else an empty string."""
+        kinds = {each.kind for each in self.live_versions}
+        return kinds.pop() if len(kinds) == 1 else ""
+
+    @property
+    def subtotals(self) -> dict[str, int]:
+        """What each node has added to a counter."""
+        return self.merged.subtotals if self.merged is not None else {}
 
     @property
     def is_newest(self) -> bool:
@@ -288,13 +312,13 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
             state == "outdated" and confirmed is not None and includes(copy.history, confirmed)
         )
         if is_last_saved:
-            state = "siblings" if len(held.siblings) > 1 else "current"
+            state = _state_of_newest(held)
         elif state == "outdated" and responds and not is_replica and not held.hints_for:
             state = "leftover"
         node_copy = NodeCopy(
             node=name,
             state=state,
-            values=_values_of(held),
+            values=record_values(held),
             context=held.context,
             is_replica=is_replica,
             hints_for=tuple(map(NodeId, held.hints_for)),
@@ -302,15 +326,18 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
             is_mergeable=is_mergeable(held),
             last_known=not responds and not copy.wiped and name not in situation.departed,
             caught_up=has_arrived and copy.dropped is None,
-            dropped=_values_of(copy.dropped) if has_arrived else (),
-            saved=_values_among(held, saved),
-            unconfirmed=_values_among(held, unconfirmed),
+            dropped=record_values(copy.dropped) if has_arrived else (),
+            saved=_values_among(held, saved, needs=all),
+            unconfirmed=_values_among(held, unconfirmed, needs=any),
             is_last_saved=is_last_saved,
             branch=newest.index(copy.history) if state == "conflicting" else 0,
             known_values=values,
             arrivals=held.arrivals or (),
             is_repaired=name in situation.repaired,
             clock_offset_us=_clock_offset_us(followed, held),
+            versions=held.siblings,
+            merged=held.merged,
+            discarded=_discarded_versions(held),
         )
         nodes[name] = _with_label(node_copy)
     if not followed.copies:
@@ -330,7 +357,7 @@ def offset_text(offset_us: int) -> str:
 
 def known_values(followed: FollowedKey) -> tuple[str, ...]:
     """Return the recent values of the followed key, and the older ones that a node still stores."""
-    held = (value for copy in followed.copies.values() for value in _values_of(copy.held))
+    held = (value for copy in followed.copies.values() for value in record_values(copy.held))
     return tuple(dict.fromkeys((*map(unquoted_text, followed.versions), *held)))
 
 
@@ -375,15 +402,26 @@ def _state_of(copy: ObservedCopy, newest: list[Context], *, is_expected: bool) -
         return "outdated"
     if len(newest) > 1:
         return "conflicting"
-    return "siblings" if len(copy.held.siblings) > 1 else "current"
+    return _state_of_newest(copy.held)
 
 
-def _values_of(held: ReplicaJson | None) -> tuple[str, ...]:
-    return tuple(map(unquoted_text, held.siblings)) if held is not None else ()
+def _state_of_newest(held: ReplicaJson) -> CopyState:
+    return "siblings" if len(record_values(held)) > 1 else "current"
 
 
-def _values_among(held: ReplicaJson, versions: set[VersionId | None]) -> tuple[str, ...]:
-    return tuple(unquoted_text(each) for each in held.siblings if version_id_of(each) in versions)
+def _discarded_versions(held: ReplicaJson) -> tuple[SiblingJson, ...]:
+    return tuple(each for each in held.siblings if (each.actor, each.counter) in held.discarded)
+
+
+def _values_among(
+    held: ReplicaJson, versions: set[VersionId | None], needs: Callable[[Iterable[bool]], bool]
+) -> tuple[str, ...]:
+    """Return the values of some versions. A merged value `needs` all or any of its siblings."""
+    if held.merged is None:
+        among = (each for each in held.siblings if version_id_of(each) in versions)
+        return tuple(map(unquoted_text, among))
+    parts = [each for each in held.siblings if each not in _discarded_versions(held)]
+    return record_values(held) if needs(version_id_of(each) in versions for each in parts) else ()
 
 
 def _with_label(copy: NodeCopy) -> NodeCopy:
@@ -411,12 +449,19 @@ def _remark_and_tone(copy: NodeCopy) -> tuple[str, Tone] | None:
         return "last known", "muted"
     if copy.hints_for and not copy.is_replica:
         return f"hint for {' '.join(copy.hints_for)}", "warn"
+    return _remark_on_value(copy)
+
+
+def _remark_on_value(copy: NodeCopy) -> tuple[str, Tone] | None:
+    """Return how a newest value has come about, or None if that was an ordinary write."""
     if copy.state == "siblings":
-        return ("merged", "muted") if copy.is_mergeable else ("siblings", "warn")
-    if copy.dropped:
-        return f"lost {shortened(copy.dropped[0], copy.known_values)}", "bad"
+        return ("unmerged", "muted") if copy.is_mergeable else ("siblings", "warn")
+    if lost := (*copy.dropped, *map(unquoted_text, copy.discarded)):
+        return f"lost {shortened(lost[0], copy.known_values)}", "bad"
     if copy.is_repaired:
         return "repaired", "good"
+    if copy.subtotals and copy.is_replica:
+        return subtotals_text(copy.subtotals), "muted"
     if copy.caught_up:
         return "caught up", "good"
     if copy.clock_offset_us and copy.is_replica:
@@ -442,8 +487,17 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
     if holders[0].is_deleted:
         text = f"{key} is deleted. The tombstone is on {joined(_names(holders))}."
         return StatusLine(text, "plain", f"{key} is deleted.")
+    return _value_caption(situation, key, copies, holders)
+
+
+def _value_caption(
+    situation: _Situation, key: str, copies: list[NodeCopy], holders: list[NodeCopy]
+) -> StatusLine:
+    """Describe a key whose newest copies, the `holders`, agree on a confirmed value."""
     value = value_phrase(holders[0])
     write = f"{key} = {value}"
+    if len(holders[0].subtotals) > 1:
+        write += f" ({subtotals_text(holders[0].subtotals)})"
     if all(copy.last_known for copy in holders):
         names = joined(_names(holders))
         verb = singular_or_plural(holders, "has", "have")
@@ -455,6 +509,10 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
     if overwritten := [copy for copy in holders if copy.dropped]:
         lost = shortened(overwritten[0].dropped[0], overwritten[0].known_values)
         text = f"{joined(_names(overwritten))} discarded {lost} and took {write}."
+        return StatusLine(text, "bad", f"{lost} was discarded.")
+    if holders[0].discarded:
+        lost = shortened(unquoted_text(holders[0].discarded[0]), holders[0].known_values)
+        text = f"Last-write-wins kept {write}, and discarded the concurrent {lost}."
         return StatusLine(text, "bad", f"{lost} was discarded.")
     if corrupt := [copy for copy in copies if copy.state == "corrupt"]:
         first = f"{key} is corrupt on {joined(_names(corrupt))}."

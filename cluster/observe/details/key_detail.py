@@ -31,6 +31,7 @@ from cluster.protocol.store.ring import key_hash, partition_of
 from cluster.values.members import NodeId
 from cluster.values.replicas import Context, ReplicaJson, SiblingJson
 from cluster.values.snapshot import RingTable
+from cluster.values.typed_text import typed_text
 
 _BINARY_CONTROLS: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
 """The control characters other than tabs and line breaks."""
@@ -74,8 +75,8 @@ def value_text(sibling: SiblingJson, quote: str = '"') -> str:
                 return f"{sibling.size} bytes"
             ellipsis = "…" if sibling.size > len(text.encode()) else ""
             return f"{quote}{printable_text(text)}{quote}{ellipsis}"
-        case _:
-            return f"{sibling.kind} {printable_text(sibling.value)}"
+        case kind:
+            return f"{kind} {printable_text(typed_text(kind, sibling.value))}"
 
 
 def _decode_text(sibling: SiblingJson) -> str | None:

@@ -8,16 +8,15 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from msgspec import DecodeError
-from msgspec.json import decode
-
 from cluster.config import SECOND, TimeUs
 from cluster.facts.node import OperationFinished
 from cluster.observe.details.key_detail import value_text
 from cluster.observe.stories.message_wording import WRITE_OUTCOMES, WriteOutcome
 from cluster.observe.view.followed_key import FollowedKey, TracedWrite
+from cluster.observe.view.key_operation import printable_text
 from cluster.values.members import NodeId
-from cluster.values.replicas import SiblingJson
+from cluster.values.replicas import ReplicaJson, SiblingJson
+from cluster.values.typed_text import typed_text
 
 VersionId = tuple[TimeUs, int]
 """The time and the size of a version. Neither changes if a master renumbers it or its value is hidden."""
@@ -45,17 +44,21 @@ def version_id_of(version: SiblingJson) -> VersionId:
 
 def unquoted_text(version: SiblingJson) -> str:
     """Return a version's value as printable text."""
-    text = _set_elements(version) or value_text(version, quote="") or '""'
+    match version.kind:
+        case "counter" | "set" | "map" | "register" | "lww" if version.value:
+            text = printable_text(typed_text(version.kind, version.value))
+        case _:
+            text = value_text(version, quote="") or '""'
     return text if text.isprintable() else f"{version.size} bytes"
 
 
-def _set_elements(version: SiblingJson) -> str:
-    """Return "eggs, milk" for a set, or an empty string if the version is no complete set."""
-    try:
-        elements = decode(version.value, type=list[str]) if version.kind == "set" else []
-    except DecodeError:
-        return ""
-    return ", ".join(elements)
+def record_values(held: ReplicaJson | None) -> tuple[str, ...]:
+    """Return the value of each sibling as printable text, or their merge if the node reports one."""
+    if held is None:
+        return ()
+    if held.merged is not None:
+        return (printable_text(typed_text(held.merged.kind, held.merged.value)),)
+    return tuple(map(unquoted_text, held.siblings))
 
 
 def key_writes(followed: FollowedKey) -> tuple[KeyWrite, ...]:

@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.config import MS
 from cluster.observe.details.key_copies import known_values
-from cluster.observe.details.key_writes import unquoted_text
+from cluster.observe.details.key_writes import record_values, unquoted_text
 from cluster.observe.details.short_values import shortened
 from cluster.observe.view.episodes.model import KeyArrival
 from cluster.observe.view.followed_key import FollowedKey
@@ -22,14 +22,19 @@ def reported_repairs(
     held: ReplicaJson, followed: FollowedKey, clock_ahead_us: int
 ) -> Iterator[KeyArrival]:
     """Yield the repairs that a node reports, unless no poll has shown their values."""
-    stored = (copy.held.siblings for copy in followed.copies.values() if copy.held is not None)
+    records = [copy.held for copy in followed.copies.values() if copy.held is not None]
+    stored = (record.siblings for record in records)
     versions = {
         (each.actor, each.counter): each for group in (followed.versions, *stored) for each in group
     }
 
     def values_of(ids: Sequence[tuple[str, int]]) -> tuple[str, ...]:
         known = known_values(followed)
-        return tuple(shortened(unquoted_text(versions[each]), known) for each in ids)
+        values = tuple(unquoted_text(versions[each]) for each in ids)
+        for record in records:
+            if record.merged is not None and record.version_ids == tuple(ids):
+                values = record_values(record)
+        return tuple(shortened(value, known) for value in values)
 
     for arrival in held.arrivals or ():
         gained = [each for each in arrival.after if each not in arrival.before]

@@ -69,8 +69,8 @@ def start_read(followed: FollowedKey, fact: Fact, started: OperationStarted) -> 
 
 
 def start_write(followed: FollowedKey, fact: Fact, started: OperationStarted) -> FollowedKey:
-    """Return the state after a node received a request. Only a client's put of the key counts."""
-    if started.kind != "put" or fact.causes or not followed.key:
+    """Return the state after a node received a request. Only a client's write of the key counts."""
+    if started.kind not in ("put", "update") or fact.causes or not followed.key:
         return followed
     if not is_about_key(started, followed.key):
         return followed

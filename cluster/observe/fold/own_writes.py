@@ -72,6 +72,8 @@ def _with_record(write: OwnWrite, record: ReplicaJson, architecture: Architectur
     if write.fate == "replaced":
         return write
     name = NodeId(record.node)
+    if (write.version.actor, write.version.counter) in record.discarded:
+        write = replace(write, is_discarded=True)
     if version_id_of(write.version) in map(version_id_of, record.siblings):
         return replace(write, holders=write.holders | {name}, fate="stored", absent_since=0)
     if write.fate != "lost" and _is_replaced(write, record, architecture):

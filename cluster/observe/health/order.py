@@ -324,6 +324,7 @@ ORDER: Final = (
     "rooms-recovering",
     "rooms-recovered",
     "rooms-well",
+    "lww-discarded",
     "replicas-available/unrepaired",
     "clock-skew/injected",
     "cluster-empty",

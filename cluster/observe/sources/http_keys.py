@@ -9,11 +9,12 @@ from msgspec.structs import replace
 
 from cluster.client.errors import ClientError, OutcomeUnknownError, RequestError
 from cluster.client.protocol import DOES_NOT_FIT
-from cluster.client.results import KeyList
+from cluster.client.results import KeyList, ReadResult
 from cluster.observe.view.key_operation import TYPED_VALUE_DETAIL, KeyOperation, format_stored_value
 from cluster.observe.view.model import ClusterView
 from cluster.util.text_files import SecretError
 from cluster.values.members import NodeId
+from cluster.values.typed_text import typed_text
 
 LIST_TIMEOUT_S: Final = 3.0
 """Timeout of each request of a scan, in seconds."""
@@ -33,6 +34,13 @@ async def list_stored_keys(view: ClusterView, on_progress: Callable[[int, int], 
         raise RequestError(str(error).removesuffix(".")) from None
     async with client:
         return await client.keys(partial=True, on_progress=on_progress)
+
+
+def _value_texts(read: ReadResult) -> tuple[str, ...]:
+    values = read.sibling_values
+    if read.type is not None:
+        values = (typed_text(read.type, str(read.json())).encode(),)
+    return tuple(map(format_stored_value, values))
 
 
 class HttpKeyStore:
@@ -70,7 +78,7 @@ class HttpKeyStore:
                     )
                 else:
                     result = await client.send_read(operation)
-                    values = tuple(map(format_stored_value, result.values))
+                    values = _value_texts(result)
                     finished = replace(
                         operation, outcome="ok" if values else "absent", values=values
                     )

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-
 from msgspec.structs import replace
 
 from cluster.observe.view.key_inspection import KeyCopy
@@ -15,8 +13,8 @@ from cluster.observe.view.key_operation import (
     pending_operation,
 )
 from cluster.protocol.messages import ReadResponse, Refusal, WriteResponse
-from cluster.protocol.records.typed_records import type_and_value
-from cluster.protocol.records.versions import Versions, live_siblings
+from cluster.protocol.records.merged_values import readable_values
+from cluster.protocol.records.versions import Versions
 from cluster.runtime.http_api.routes_kv import replica_to_json
 from cluster.sim.interactive.manual_requests import RequestResult
 from cluster.values.members import NodeId
@@ -49,7 +47,7 @@ def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOpe
         case Refusal(detail=detail):
             return replace(operation, outcome="failed", detail=detail)
         case ReadResponse(versions, replicas):
-            values = _sibling_value_texts(versions)
+            values = tuple(map(format_stored_value, readable_values(versions)))
             outcome = "ok" if values else "absent"
             return replace(operation, outcome=outcome, values=values, replicas=replicas)
         case WriteResponse() as write if write.outcome == "ok":
@@ -63,12 +61,6 @@ def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOpe
         case WriteResponse() as write:
             outcome = "unknown" if write.outcome == "maybe written" else "failed"
             return replace(operation, outcome=outcome, detail=write.detail or "no quorum")
-
-
-def _sibling_value_texts(versions: Versions) -> tuple[str, ...]:
-    if (value := type_and_value(versions)) is not None:
-        return (format_stored_value(json.dumps(value[1], ensure_ascii=False).encode()),)
-    return tuple(format_stored_value(sibling.value or b"") for sibling in live_siblings(versions))
 
 
 def build_key_replicas(

@@ -39,6 +39,8 @@ class KeyReadResult(Struct, frozen=True):
     took_us: int
     replicas: tuple[NodeId, ...] = ()
     detail: str = ""
+    has_equal_siblings: bool = False
+    """Whether the response has a value only once although several siblings have it."""
 
 
 KeyLabelKind = Literal["whole", "prefix", "masked"]

@@ -33,6 +33,10 @@ class OwnWrite(Struct, frozen=True, gc=False):
     """The time of the first of the consecutive audits that ruled out every disk, or 0."""
     corrupt_on: frozenset[NodeId] = frozenset()
     """The former holders whose records were corrupted."""
+    is_discarded: bool = False
+    """Whether last-write-wins has preferred a concurrent write. That is the rule of the key's type,
+    so it is no loss of the cluster.
+    """
 
 
 def unrepaired_losses(writes: tuple[OwnWrite, ...]) -> tuple[OwnWrite, ...]:

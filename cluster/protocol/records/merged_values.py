@@ -9,6 +9,7 @@ from cluster.protocol.records.typed_records import decode_crdt_state, merged_crd
 from cluster.protocol.records.versions import Versions, node_of_actor
 from cluster.values.members import natural_sort_key
 from cluster.values.replicas import MergedValue
+from cluster.values.typed_text import typed_text
 
 SHOWN_BYTES_MAX: Final = 256
 """Maximum length of each value that `?here=1` returns. The response also includes the full length."""
@@ -26,6 +27,23 @@ def merged_value(versions: Versions) -> MergedValue | None:
         return None
     subtotals = _subtotals(state) if isinstance(state, Counter) else {}
     return MergedValue(type_name(state), reported_text(state), subtotals)
+
+
+def readable_values(versions: Versions) -> tuple[bytes, ...]:
+    """Return the words for a typed value, or else the value of each sibling, even if some are equal."""
+    if (state := merged_crdt_state(versions)) is not None:
+        return (_words_for(state),)
+    values: list[bytes] = []
+    for sibling in versions.siblings:
+        if (state := decode_crdt_state(sibling)) is not None:
+            values.append(_words_for(state))
+        elif sibling.value is not None:
+            values.append(sibling.value)
+    return tuple(values)
+
+
+def _words_for(state: CrdtState) -> bytes:
+    return typed_text(type_name(state), reported_text(state)).encode()
 
 
 def _subtotals(counter: Counter) -> dict[str, int]:

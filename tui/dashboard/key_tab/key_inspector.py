@@ -398,7 +398,15 @@ async def _quorum_read(node: NodeId, address: Address, key: str, read_quorum: in
     except HttpApiError:
         return KeyReadResult(node, read_quorum, 0, clock.now() - began)
     took = clock.now() - began
-    proof = reply.headers.get("X-Masterless-Proof", "{}")
-    replicas = tuple(map(NodeId, msgspec.json.decode(proof).get("replicas", ())))
+    proof = msgspec.json.decode(reply.headers.get("X-Masterless-Proof", "{}"))
+    replicas = tuple(map(NodeId, proof.get("replicas", ())))
     detail = "" if reply.status in (200, 300) else str(reply.json().get("detail", ""))
-    return KeyReadResult(node, read_quorum, reply.status, took, replicas, detail)
+    return KeyReadResult(
+        node,
+        read_quorum,
+        reply.status,
+        took,
+        replicas,
+        detail,
+        has_equal_siblings="sibling_counts" in proof,
+    )

@@ -25,9 +25,9 @@ def wrong_timestamp(moment: Moment) -> Caption | None:
     if copy.clock_offset_us:
         offset = offset_text(copy.clock_offset_us)
         first = f"{newest.replica} stamped {value} with a time that is off by {offset}."
-        meanings.append(_stamp_of(moment, newest))
+        meanings.append(stamp_of(moment, newest))
     elif (earlier := _overtaken_version(moment, newest)) is not None:
-        stamp = _stamp_of(moment, earlier)
+        stamp = stamp_of(moment, earlier)
         first = f"{value} replaced {stamp.values[0]}, which had a later timestamp."
         meanings.append(stamp)
     else:
@@ -51,7 +51,7 @@ def _overtaken_version(moment: Moment, newest: SiblingJson) -> SiblingJson | Non
     return previous if stamp > newest.written_at else None
 
 
-def _stamp_of(moment: Moment, version: SiblingJson) -> Meaning:
+def stamp_of(moment: Moment, version: SiblingJson) -> Meaning:
     return Meaning(
         "wrong timestamp",
         (NodeId(version.replica),),

@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.client.protocol import DOES_NOT_FIT
 from cluster.observe.details.key_copies import NodeCopy, lagging_copies, value_phrase
 from cluster.observe.details.key_detail import key_hash_partition_and_owners
+from cluster.observe.details.key_writes import unquoted_text
 from cluster.observe.details.short_values import shortened
 from cluster.observe.state.nodes.liveness import are_stopped
 from cluster.observe.view.episodes.model import OBSERVATION_US
 from cluster.observe.view.format import counted, singular_or_plural
+from cluster.observe.view.key_operation import without_outcome
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from tui.explain.caption.drawn import DrawnOperation
@@ -94,7 +97,8 @@ def lost_write(moment: Moment) -> Caption | None:
     saved = [write.value for write in moment.copies.writes if write.outcome == "saved"]
     if not saved or not saved[-1] or not moment.newest:
         return None
-    if not all(copy.is_saved and saved[-1] not in copy.values for copy in moment.newest):
+    stored = {unquoted_text(each) for copy in moment.newest for each in copy.versions}
+    if saved[-1] in stored or not all(copy.is_saved for copy in moment.newest):
         return None
     value = moment.name_of(saved[-1])
     first = f"{value} was saved, but no node has it any more."
@@ -138,6 +142,8 @@ def refused_write(moment: Moment) -> Caption | None:
     if assessment.accepts_every_write and write.result.error in ("no master", "no quorum"):  # fmt: skip
         return None  # The cause of the refusal is over.
     reason = REFUSALS.get(write.result.error)
+    if write.result.error == DOES_NOT_FIT:  # Only the node knows which type or limit is in the way.
+        reason, _, _ = without_outcome(write.result.reason).partition(";")
     first = f"{write.node} refused the latest write{f': {reason}' if reason else ''}."
     refusal = Meaning("response", (write.node,), code="refused")
     if moment.is_masterless and write.result.error == "no quorum":
@@ -209,7 +215,7 @@ def unreachable_value(moment: Moment) -> Caption | None:
 
 def siblings(moment: Moment) -> Caption | None:
     copy = next((copy for copy in moment.newest if copy.state == "siblings"), None)
-    if copy is None or _is_unpolled(moment):
+    if copy is None or copy.is_mergeable or _is_unpolled(moment):
         return None
     values = value_phrase(copy) if len(copy.values) <= 3 else f"{len(copy.values)} values"
     sentences = f"Concurrent writes left {values}.", "Such values are called siblings."

@@ -16,7 +16,7 @@ from cluster.facts.node import TransferFinished
 from cluster.facts.observer import CopyObserved
 from cluster.observe.details.key_copies import known_values
 from cluster.observe.details.key_detail import key_hash_partition_and_owners
-from cluster.observe.details.key_writes import unquoted_text, version_id_of
+from cluster.observe.details.key_writes import record_values, version_id_of
 from cluster.observe.details.short_values import shortened
 from cluster.observe.fold.episodes.reports import receives_partitions
 from cluster.observe.fold.episodes.scope import Scope
@@ -162,5 +162,4 @@ def _has_received_earlier_write(old: ReplicaJson | None, new: ReplicaJson, began
 
 
 def _values_of(held: ReplicaJson | None, known: tuple[str, ...]) -> tuple[str, ...]:
-    siblings = held.siblings if held is not None else ()
-    return tuple(shortened(unquoted_text(each), known) for each in siblings)
+    return tuple(shortened(value, known) for value in record_values(held))

@@ -34,10 +34,13 @@ from cluster.protocol.messages import (
     TreeRoots,
     Vote,
 )
+from cluster.protocol.records.crdt import LwwSet
+from cluster.protocol.records.typed_records import merged_crdt_state, type_and_value
+from cluster.protocol.records.versions import Versions
 from cluster.protocol.store.ring import partition_of
 from cluster.values.members import NodeId
 from tests.system.truth.runs.run import REPORT_US
-from tests.system.truth.runs.wiretap import Call, Message, Wiretap, values_of
+from tests.system.truth.runs.wiretap import Call, Message, Wiretap, sibling_values, values_of
 from tui.explain.meaning import Meaning
 
 _PROBE_US: Final = 5 * SECOND
@@ -418,8 +421,38 @@ class Judge:
         return self.every_node(meaning, "values", lambda held: are_among(meaning.values, held))
 
     def concurrent(self, meaning: Meaning) -> bool:
-        copies = (held for name in meaning.nodes for held in self.states(name, "values"))
-        return len({value for held in copies for value in held}) > 1
+        copies = (held for name in meaning.nodes for held in self.states(name, "versions"))
+        return len({(each.actor, each.counter) for held in copies for each in held.siblings}) > 1
+
+    def subtotal(self, meaning: Meaning) -> bool:
+        def holds(versions: Versions) -> bool:
+            entries = getattr(merged_crdt_state(versions), "entries", {})
+            own = [n for (actor, _), n in entries.items() if actor.startswith(f"{meaning.about}.")]
+            return bool(own) and sum(own) == meaning.count
+
+        return self.every_node(meaning, "versions", holds)
+
+    def lost_merge(self, meaning: Meaning) -> bool:
+        """The value is on the disk as a sibling, but a read of that disk returns another one."""
+
+        def holds(versions: Versions) -> bool:
+            is_stored = are_among(meaning.values, sibling_values(versions))
+            return is_stored and not are_among(meaning.values, values_of(versions))
+
+        saved = [
+            str(call.request.update.value)
+            for call in self.wiretap.calls
+            if isinstance(getattr(call.request, "update", None), LwwSet)
+            and getattr(call.response, "outcome", "") == "ok"
+        ]
+        is_told = not meaning.code or are_among(meaning.values, saved)
+        return is_told and self.every_node(meaning, "versions", holds)
+
+    def had_type(self, meaning: Meaning) -> bool:
+        records = (
+            held for name in self.hosts for _, held in self.wiretap.changes(name, "versions")
+        )
+        return any(typed[0] == meaning.code for typed in filter(None, map(type_and_value, records)))
 
     def lacks(self, meaning: Meaning) -> bool:
         if not meaning.values:
@@ -655,6 +688,9 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "stores": Judge.stores,
     "lacks": Judge.lacks,
     "concurrent": Judge.concurrent,
+    "subtotal": Judge.subtotal,
+    "lost merge": Judge.lost_merge,
+    "had type": Judge.had_type,
     "siblings": Judge.siblings,
     "corrupt": Judge.corrupt,
     "record repaired": Judge.record_repaired,

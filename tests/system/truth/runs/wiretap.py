@@ -15,7 +15,8 @@ from cluster.config import MS
 from cluster.facts.node import MessageReceived, MessageSent
 from cluster.protocol.inputs import PacketReceived
 from cluster.protocol.messages import Compound, GetRequest, PushPull, ReplicaValue, ReplicaWrite
-from cluster.protocol.records.versions import Versions, node_of_actor
+from cluster.protocol.records.typed_records import decode_crdt_state, type_and_value
+from cluster.protocol.records.versions import EMPTY, Sibling, Versions, node_of_actor
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.disk import SYNC_US
 from cluster.sim.faults import TimedFault
@@ -62,11 +63,26 @@ class Call:
     answered_at: int = 0
 
 
-def values_of(versions: Versions | None) -> tuple[str, ...]:
+def _typed_words(value) -> str:
+    return (", ".join(map(str, value)) or "{}") if isinstance(value, list) else str(value)
+
+
+def text_of(sibling: Sibling) -> str:
+    state = decode_crdt_state(sibling)
+    if state is not None:
+        return _typed_words(state.json_value())
+    return (sibling.value or b"").decode(errors="replace")
+
+
+def sibling_values(versions: Versions | None) -> tuple[str, ...]:
     siblings = versions.siblings if versions else ()
-    return tuple(
-        sorted(each.value.decode(errors="replace") for each in siblings if each.value is not None)
-    )
+    return tuple(sorted(text_of(each) for each in siblings if each.value is not None))
+
+
+def values_of(versions: Versions | None) -> tuple[str, ...]:
+    """Return what a client reads, which is one value for the siblings of a CRDT."""
+    typed = type_and_value(versions) if versions else None
+    return (_typed_words(typed[1]),) if typed else sibling_values(versions)
 
 
 def _bodies_of(packet) -> tuple:
@@ -155,6 +171,10 @@ class Wiretap:
         had, has = values_of(before[self.key]), values_of(self._versions_on(host, self.key))
         if had != has:
             self._note(host, [("readable values", had), ("readable values", has)])
+        had, has = (
+            sibling_values(before[self.key]),
+            sibling_values(self._versions_on(host, self.key)),
+        )
         if gained := tuple(value for value in has if value not in had):
             gain = Gain(now, packet.sender, host.name, gained, bodies)
             self.gains.append(self._credit_postponed_write(gain))
@@ -171,7 +191,7 @@ class Wiretap:
             for at, body, _ in self.delivered[source, gain.target]:
                 if at < started_at or not isinstance(body, ReplicaWrite):
                     continue
-                if body.key == self.key and set(gain.values) <= set(values_of(body.versions)):
+                if body.key == self.key and set(gain.values) <= set(sibling_values(body.versions)):
                     carriers.append((at, source, body))
         if not carriers:
             return gain
@@ -225,8 +245,9 @@ class Wiretap:
         record = host.disk.record(partition, self.key)
         values = values_of(record.versions if record else None)
         self.values.update(values)
+        self._note(host, [("versions", record.versions if record else EMPTY)])
         for each in record.versions.siblings if record else ():
-            value = (each.value or b"").decode(errors="replace")
+            value = text_of(each)
             stamp = NodeId(node_of_actor(each.actor)), each.written_at - self.world.now
             self.stamps.setdefault(value, stamp)
         return values

@@ -12,6 +12,7 @@ from cluster.observe.details.key_copies import (
     offset_text,
 )
 from cluster.observe.state.data.placement import PartitionLocation
+from cluster.values.typed_text import subtotal_labels
 from tui.draw.node_box import StoredValue, ValueKind
 from tui.explain.followed import followed_copies
 from tui.scene import Scene
@@ -88,10 +89,12 @@ def _shorter_notes(copy: NodeCopy) -> tuple[str, ...]:
         return ("on disk",)
     if copy.hints_for and not copy.is_replica:
         return f"hint {' '.join(copy.hints_for)}", "hint"
-    if copy.dropped:
+    if copy.dropped or copy.discarded:
         return "lost a write", "lost one"
     if copy.is_repaired:
         return ("fixed",)
+    if copy.subtotals and copy.is_replica:
+        return subtotal_labels(copy.subtotals)
     if copy.caught_up:
         return ("arrived",)
     if not copy.is_replica:

@@ -26,6 +26,7 @@ from cluster.observe.state.data.losses import (
 from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.state.observed import ring_availability, ring_title
 from cluster.observe.state.system import traits_of
+from cluster.observe.view.followed_key import includes
 from cluster.observe.view.format import (
     counted,
     duration,
@@ -40,6 +41,7 @@ from cluster.observe.wording.commands import (
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
+from cluster.values.replicas import ReplicaJson
 from cluster.values.snapshot import RingTable
 
 COPYING_US: Final = 5_000_000
@@ -90,6 +92,20 @@ def check_own_writes(assessment: Assessment) -> Iterator[Finding]:
     yield diagnosed_finding(
         "data-lost", impact, cause, subcode="own-writes", next_step=f"write {', '.join(keys)} again"
     )
+
+
+def check_last_write_wins(assessment: Assessment) -> Iterator[Finding]:
+    """Report that the newest record of the followed key has a write that no read returns."""
+    followed = assessment.view.followed
+    records = [copy.held for copy in followed.copies.values() if copy.held is not None]
+    if any(each.discarded and not _is_superseded(each, records) for each in records):
+        key = truncate_label(escape_key(followed.key))
+        yield info_finding("lww-discarded", f"Last-write-wins discarded a write to {key}")
+
+
+def _is_superseded(record: ReplicaJson, records: list[ReplicaJson]) -> bool:
+    others = (each.context for each in records if each.context != record.context)
+    return any(includes(context, record.context) for context in others)
 
 
 def check_corrupt_key(assessment: Assessment) -> Iterator[Finding]:
@@ -505,6 +521,17 @@ RULES: Final = (
         explains=Symptom.ALL_WELL | Symptom.RECOVERED,
         state="DATA LOSS",
         needs_reports=False,
+    ),
+    Rule(
+        "lww-discarded",
+        check_last_write_wins,
+        "info",
+        "The key that a dashboard follows is a last-write-wins register, which has discarded one of "
+        "two concurrent writes. That is the rule of this type, so it is no alarm.",
+        explains=Symptom.ALL_WELL | Symptom.RECOVERED,
+        shown="always",
+        dashboard="news",
+        qualifies_service=True,
     ),
     Rule(
         "data-lost/corrupt-key",
