@@ -4,16 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from itertools import filterfalse
+from typing import Final
 
 from cluster.observe.details.key_copies import KeyCopies
 from cluster.observe.view.episodes.model import EpisodeId
 from cluster.values.key_names import is_about_key
 from tui.explain.chapter_story import Section, chapter_story
-from tui.explain.chapters import Chapter, current_chapter
+from tui.explain.chapters import Chapter, current_chapter, past_chapters
+from tui.explain.meaning import MarkKind
 from tui.explain.pictured_story import PicturedStory, pictured_story
 from tui.explain.stages import RECENT_US
 from tui.explain.write_steps import Step
 from tui.scene import Scene
+
+_CLIENT_FIGURES: Final[tuple[MarkKind, ...]] = (
+    "hints kept",
+    "hints delivered",
+    "keys repaired",
+    "discarded",
+)
 
 
 def enlarged_story(scene: Scene, copies: KeyCopies) -> PicturedStory:
@@ -41,16 +50,24 @@ def _with_steps(
 
 
 def _is_about_other_key(step: Step) -> bool:
-    """Return whether a step is an example of a hint that would be mistaken for the followed key's."""
-    meaning = step.meaning
-    return meaning is not None and meaning.kind == "followed hint" and not meaning.values
+    """Return whether a step counts the writes of all clients, or is an example of a hint that would
+    be mistaken for the followed key's.
+    """
+    meanings = filter(None, (step.meaning, *(mark.meaning for mark in step.marks)))
+    return any(
+        each.kind in _CLIENT_FIGURES or (each.kind == "followed hint" and not each.values)
+        for each in meanings
+    )
 
 
 def _story_of_key(scene: Scene, copies: KeyCopies) -> PicturedStory:
     story = pictured_story(scene, copies)
-    if story.sections or _is_request_for(story, copies.key):
+    counts_hints = [section.stage for section in story.sections] == ["hints"] and scene.walk is None
+    if (story.sections and not counts_hints) or _is_request_for(story, copies.key):
         return story
     chapter = current_chapter(scene, _latest_operation_at(scene))
+    if chapter is not None and chapter.kind == "hints":  # It has only the counts of other clients.
+        chapter = next((each for each in past_chapters(scene) if each.kind != "hints"), None)
     if chapter is None or _is_old_change(scene, chapter):
         return PicturedStory()
     if (told := chapter_story(scene, chapter)) is None:
