@@ -95,11 +95,11 @@ def _written_value(scene: Scene, trace: CausalTrace) -> str:
             for version in copy.held.siblings if copy.held is not None else ():
                 if trace.began <= version.written_at <= ended:
                     return unquoted_text(version)
-    own = _latest_own_request(scene, trace)
+    own = latest_own_request(scene, trace)
     return own.value if own is not None and own.verb == "put" else ""
 
 
-def _latest_own_request(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
+def latest_own_request(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
     """Return the user's last request for a trace's key that its first node can have just received."""
     for own in (scene.operation, *reversed(scene.finished_operations)):
         if own is None or own.node != trace.about or not is_trace_of_key(trace, own.key):
@@ -111,7 +111,7 @@ def _latest_own_request(scene: Scene, trace: CausalTrace) -> KeyOperation | None
 
 def find_own_read(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
     """Return the user's read that a trace shows, or None if it shows another client's read."""
-    own = _latest_own_request(scene, trace) if operation_kind(trace) == "get" else None
+    own = latest_own_request(scene, trace) if operation_kind(trace) == "get" else None
     if own is None or own.is_write or own.outcome == "pending":
         return None
     # The user's reads are always traced, so only the first read after the request is the user's.

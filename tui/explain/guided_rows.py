@@ -33,7 +33,7 @@ def read_rows(view: ClusterView, read: ShownRead) -> tuple[Step, ...]:
         if read.trace is None:
             return ()
         diagram = sequence_diagram_of(read.trace, view, KnownValues(read=read.operation))
-        steps = map(_without_repair_note, steps_of(read.trace, diagram, can_respond=True))
+        steps = map(_without_repair_note, steps_of(read.trace, diagram))
         return tuple(_with_values(step, read) for step in steps if step.links or step.remark)
 
     return _READS.get(read, None, build)

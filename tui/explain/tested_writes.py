@@ -8,6 +8,7 @@ from typing import Final
 from cluster.observe.details.key_copies import KeyCopies
 from cluster.observe.details.key_writes import KeyWrite, version_id_of
 from cluster.observe.state.incident_accounts import IncidentAccount, unresolved_incidents
+from cluster.observe.state.nodes.liveness import has_exited_since
 from cluster.observe.view.key_operation import KeyOperation, printable_text
 from cluster.values.faults import IMPAIRING
 from tui.explain.stages import incident_unless_superseded, last_join_or_drain_at, scene_incident
@@ -19,14 +20,18 @@ _NO_TEST: Final = ("", *IMPAIRING)
 
 def tested_writes(scene: Scene, copies: KeyCopies) -> list[KeyWrite]:
     """Return the user's last write before the latest recovery, or the last one on each side of a
-    split. While a recovery can still discard a write, return only the writes that are already lost.
+    split. While a recovery can still discard a write, return only the writes that are already lost,
+    or whose node stopped before it responded.
     """
     incident = incident_unless_superseded(scene, scene_incident(scene))
-    if incident is None or incident.fault in _NO_TEST or not copies.writes:
+    if incident is None or not copies.writes or 0 < incident.ended < last_join_or_drain_at(scene):
         return []
-    if 0 < incident.ended < last_join_or_drain_at(scene):
+    latest = copies.writes[-1]
+    # A node that was first slowed down and then killed has only one incident.
+    is_stopped_midway = latest.node in incident.subjects and _is_interrupted(scene, latest)
+    if incident.fault in _NO_TEST and not is_stopped_midway:
         return []
-    if 0 < incident.stage("back").began <= copies.writes[-1].began:
+    if 0 < incident.stage("back").began <= latest.began:
         return []
     writes = _last_writes(copies.writes, incident)
     if _has_untraced_version(scene, copies, since=writes[0].began):
@@ -34,7 +39,7 @@ def tested_writes(scene: Scene, copies: KeyCopies) -> list[KeyWrite]:
     own = [known for write in writes if (known := _as_own(scene, copies, write)) is not None]
     if incident.stage("back").began and not unresolved_incidents(scene.view, scene.now):
         return own
-    return [write for write in own if _is_lost(write, copies)]
+    return [write for write in own if _is_lost(write, copies) or _is_interrupted(scene, write)]
 
 
 def _last_writes(writes: Sequence[KeyWrite], incident: IncidentAccount) -> list[KeyWrite]:
@@ -61,19 +66,28 @@ def _as_own(scene: Scene, copies: KeyCopies, write: KeyWrite) -> KeyWrite | None
         return None
     if write.value:
         return write
-    return write._replace(value=printable_text(sent.value)) if write.outcome == "refused" else None
+    might_be_unstored = write.outcome == "refused" or _is_interrupted(scene, write)
+    return write._replace(value=printable_text(sent.value)) if might_be_unstored else None
 
 
 def _request_of(scene: Scene, copies: KeyCopies, write: KeyWrite) -> KeyOperation | None:
     """Return the user's request after which `write` was the first write that its node received."""
-    for own in reversed(scene.finished_operations):
+    requests = scene.finished_operations
+    if scene.operation is not None and _is_interrupted(scene, write):
+        requests += (scene.operation,)  # The client might still be waiting for the stopped node.
+    for own in reversed(requests):
         if (own.verb, own.key, own.node) == ("put", copies.key, write.node):
             later = (
                 each for each in copies.writes if each.node == own.node and each.began >= own.at
             )
             is_contradicted = own.outcome == "failed" and write.outcome != "refused"
+            is_contradicted |= own.outcome == "ok" and write.result is None
             return own if next(later, None) == write and not is_contradicted else None
     return None
+
+
+def _is_interrupted(scene: Scene, write: KeyWrite) -> bool:
+    return write.result is None and has_exited_since(scene.view, write.node, write.began)
 
 
 def _is_lost(write: KeyWrite, copies: KeyCopies) -> bool:

@@ -22,7 +22,7 @@ from cluster.facts.node import (
 )
 from cluster.observe.stories.sequence import CLIENT, SequenceDiagram
 from cluster.observe.stories.sequence_row import Ending, RowKind, SequenceRow
-from cluster.observe.stories.story import CausalTrace, operation_kind, operation_result
+from cluster.observe.stories.story import CausalTrace, operation_kind
 from cluster.values.members import NodeId
 from tui.explain.meaning import MarkKind, Meaning
 
@@ -33,10 +33,18 @@ _WEIGHTS: Final[dict[RowKind, Weight]] = {
     "hint": "notable",
     "read repair": "notable",
     "unknown outcome": "notable",
+    "no response": "notable",
     "rejected commit": "notable",
     "late commit": "notable",
 }
 _DECISIONS: Final[dict[RowKind, MarkKind]] = {"quorum": "quorum", "sloppy quorum": "sloppy quorum"}
+_MEANINGS: Final[dict[RowKind, MarkKind]] = {
+    "rejected commit": "rejected commit",
+    "late commit": "late commit",
+    "stop": "stopped",
+    "no response": "response",
+}
+"""The kinds of row whose meaning doesn't depend on their fact."""
 _COPIES: Final[tuple[MarkKind, ...]] = ("copy", "message", "outdated reply")
 
 
@@ -82,12 +90,7 @@ class Step(NamedTuple):
     """Whether the row isn't the focus, so that a large picture doesn't enlarge it."""
 
 
-def steps_of(
-    trace: CausalTrace, diagram: SequenceDiagram, *, can_respond: bool
-) -> tuple[Step, ...]:
-    """Return the steps of a trace. `can_respond` says whether the node that received the request is
-    still running.
-    """
+def steps_of(trace: CausalTrace, diagram: SequenceDiagram) -> tuple[Step, ...]:
     is_write = operation_kind(trace) == "put"
     steps: list[Step] = []
     for row in diagram.rows:
@@ -96,13 +99,12 @@ def steps_of(
         else:
             _add_remark(steps, row)
     has_client = any(row.source == CLIENT for row in diagram.rows)
-    if is_write and has_client and operation_result(trace) is None:
-        link = Link(trace.about, CLIENT, "in flight" if can_respond else "lost")
-        label, role = ("waiting", "muted") if can_respond else ("unknown", "warn")
-        step = Step(
-            (link,), (label,), role, is_reply=True, meaning=Meaning("response"), is_dim=can_respond
+    has_response = any(row.target == CLIENT for row in diagram.rows)
+    if is_write and has_client and not has_response:
+        link, meaning = Link(trace.about, CLIENT, "in flight"), Meaning("response")
+        steps.append(
+            Step((link,), ("waiting",), "muted", is_reply=True, meaning=meaning, is_dim=True)
         )
-        steps.append(step if can_respond else step._replace(weight="notable"))
     return tuple(steps)
 
 
@@ -153,8 +155,8 @@ def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning | Non
     if row.is_outdated:
         code = "corrupt" if row.is_corrupt else ""
         return Meaning("outdated reply", count=row.copy_number, code=code)
-    if row.kind == "rejected commit" or row.kind == "late commit":
-        return Meaning(row.kind)
+    if row.kind in _MEANINGS:
+        return Meaning(_MEANINGS[row.kind])
     if not row.is_arrow and (row.copy_number or isinstance(payload, CopyStored)):
         return Meaning("copy", count=row.copy_number)
     match payload:

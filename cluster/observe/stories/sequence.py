@@ -37,6 +37,7 @@ from cluster.observe.stories.disk_rows import (
     rejecting_nodes,
     with_disk_faults,
 )
+from cluster.observe.stories.interruptions import stopped_coordinators, with_stops
 from cluster.observe.stories.message_terms import labels_for_message_kind
 from cluster.observe.stories.message_wording import (
     NO_VALUES,
@@ -55,7 +56,13 @@ from cluster.observe.stories.quorum_count import (
     QuorumCount,
     count_copies,
 )
-from cluster.observe.stories.sequence_row import RowKind, SequenceRow, annotation_row, dim_note_row
+from cluster.observe.stories.sequence_row import (
+    CLIENT,
+    RowKind,
+    SequenceRow,
+    annotation_row,
+    dim_note_row,
+)
 from cluster.observe.stories.story import (
     LEARNERS_MAX,
     CausalTrace,
@@ -71,9 +78,6 @@ from cluster.observe.view.model import ClusterView
 from cluster.values.faults import Fault
 from cluster.values.key_names import is_about_key, key_label
 from cluster.values.members import Claim, MemberState, NodeId
-
-CLIENT: Final = NodeId("")
-"""The lane of the client. No node has this name."""
 
 FAMILY_ROLES: Final = {"probe": "gossip", "gossip": "gossip", "data": "accent", "repair": "muted"}
 
@@ -98,27 +102,34 @@ _DIAGRAMS: Final = IdentityCache[SequenceDiagram](32)
 def sequence_diagram_of(
     trace: CausalTrace, view: ClusterView, values: KnownValues = NO_VALUES
 ) -> SequenceDiagram:
-    """Return the sequence diagram of a trace. `view` has the kind of cluster, and the faults of its
-    disks. `values` change the labels, but never the rows.
+    """Return the sequence diagram of a trace. `view` has the kind of cluster, the faults of its disks
+    and its stopped nodes. `values` change the labels, but never the rows.
     """
     node = view.nodes.get(trace.about)
     architecture = node.architecture if node is not None else "masterless"
     polled = engine_info(view) is not None
     faults = disk_faults_during(trace, view)
     corrupt = corrupt_replicas(trace, view)
+    stopped = stopped_coordinators(trace, view)
     return _DIAGRAMS.get(
         trace,
-        (architecture, polled, values, tuple(faults.items()), corrupt),
-        lambda: _with_disk_faults(
-            _build_diagram(trace, architecture, polled, values, corrupt), faults
+        (architecture, polled, values, tuple(faults.items()), corrupt, stopped),
+        lambda: _with_faults(
+            _build_diagram(trace, architecture, polled, values, corrupt), trace, faults, stopped
         ),
     )
 
 
-def _with_disk_faults(diagram: SequenceDiagram, faults: Mapping[NodeId, Fault]) -> SequenceDiagram:
+def _with_faults(
+    diagram: SequenceDiagram,
+    trace: CausalTrace,
+    faults: Mapping[NodeId, Fault],
+    stopped: tuple[NodeId, ...],
+) -> SequenceDiagram:
     rejecting = rejecting_nodes(faults)
     hints = {name: absent for name, absent in diagram.hints.items() if name not in rejecting}
-    return replace(diagram, rows=tuple(with_disk_faults(diagram.rows, faults)), hints=hints)
+    rows = with_stops(tuple(with_disk_faults(diagram.rows, faults)), trace, stopped)
+    return replace(diagram, rows=tuple(rows), hints=hints)
 
 
 def _label_as_stale_read(diagram: SequenceDiagram, read: KeyOperation) -> SequenceDiagram:

@@ -10,6 +10,9 @@ from msgspec.structs import replace
 from cluster.facts.envelope import Fact
 from cluster.values.members import NodeId
 
+CLIENT: Final = NodeId("")
+"""The lane of the client. No node has this name."""
+
 RowShape = Literal["request", "reply", "decision", "note"]
 RowKind = Literal[
     "plain",
@@ -19,6 +22,8 @@ RowKind = Literal[
     "rejected commit",  # A reply or a note of a node whose disk has rejected the write.
     "late commit",  # Likewise, but the commit ended after the result.
     "unknown outcome",  # The result of a write that might have been stored.
+    "stop",  # A node has stopped while it handled the request.
+    "no response",  # The response that such a node never sent to its client.
     "quorum",  # The decision that an operation has succeeded.
     "sloppy quorum",  # Likewise, but a fallback node was counted.
     "delayed message",  # An application's message that was held, lost or not answered in time.

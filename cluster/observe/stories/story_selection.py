@@ -13,6 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.facts.envelope import FactId
+from cluster.observe.stories.interruptions import stopped_coordinators
 from cluster.observe.stories.sequence import SequenceDiagram, sequence_diagram_of
 from cluster.observe.stories.story import (
     BROWSABLE_MAX,
@@ -326,14 +327,17 @@ def _refreshed_saved_traces(view: ClusterView, now: int, selection: TraceSelecti
 
 
 def _most_relevant_trace(view: ClusterView, saved: SavedTraces, now: int) -> CausalTrace | None:
-    """Return the trace of the user's last operation or of a recent failure, whichever is newer.
+    """Return the trace of the user's last operation or of a recent failure, whichever is newer. An
+    operation that the failure interrupted comes first.
 
     If there is neither, return the trace that is being replayed.
     """
     stories = [story for story in saved.user_operations if story.began <= now]
+    interrupted_by = stopped_coordinators(stories[-1], view) if stories else ()
     detection = saved.detection
     if (
         detection
+        and detection.about not in interrupted_by
         and 0 <= now - detection.began < FRESH_US
         and not is_suspicion_refuted(detection, view, now)
     ):

@@ -25,6 +25,7 @@ from cluster.facts.node import (
     SuspicionRaised,
     SuspicionRefuted,
 )
+from cluster.observe.stories.interruptions import stopped_coordinators
 from cluster.observe.stories.message_terms import labels_for_message_kind
 from cluster.observe.stories.message_wording import result_labels
 from cluster.observe.stories.story import (
@@ -47,6 +48,7 @@ from cluster.observe.view.format import (
     latency,
 )
 from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.event_log import fault_fact_text
 from cluster.values.key_names import key_label
 from cluster.values.members import NOBODY, MemberState, NodeId
@@ -167,7 +169,9 @@ def trace_title(story: CausalTrace) -> str:
             return f"{operation_kind(story) or 'operation'} {story.key}"
 
 
-def summarize_trace(story: CausalTrace, read: KeyOperation | None = None) -> StatusLine:
+def summarize_trace(
+    story: CausalTrace, view: ClusterView, read: KeyOperation | None = None
+) -> StatusLine:
     """Summarize a trace in one line. `read` is the dashboard's own read that the trace shows."""
     match story.subject:
         case "accusation":
@@ -176,16 +180,18 @@ def summarize_trace(story: CausalTrace, read: KeyOperation | None = None) -> Sta
         case "exchange":
             return _summarize_message_exchange(story)
         case "operation":
-            return _summarize_operation(story, read)
+            return _summarize_operation(story, stopped_coordinators(story, view), read)
 
 
-def summary_sentences(trace: CausalTrace, read: KeyOperation | None = None) -> list[str]:
+def summary_sentences(
+    trace: CausalTrace, view: ClusterView, read: KeyOperation | None = None
+) -> list[str]:
     """Return the sentences of a trace's summary."""
     if trace.subject == "accusation":
         return _summarize_failure_detection(trace)[1]
     if read is not None and read.missed:
         return [describe_operation(read)]
-    return [summarize_trace(trace, read).text]
+    return [summarize_trace(trace, view, read).text]
 
 
 def _summarize_message_exchange(trace: CausalTrace) -> StatusLine:
@@ -196,11 +202,15 @@ def _summarize_message_exchange(trace: CausalTrace) -> StatusLine:
     return StatusLine(text, "warn" if lost else "plain", text)
 
 
-def _summarize_operation(trace: CausalTrace, read: KeyOperation | None) -> StatusLine:
+def _summarize_operation(
+    trace: CausalTrace, stopped: tuple[NodeId, ...], read: KeyOperation | None
+) -> StatusLine:
     result, kind = operation_result(trace), operation_kind(trace)
     clauses: list[str] = []
     tone: Tone = "plain"
-    if result is None:
+    if result is None and trace.about in stopped:
+        tone, outcome = "bad", "failed" if kind == "get" else "ended as “unknown”"
+    elif result is None:
         outcome = "has no result yet"
     elif result.outcome in ("ok", "absent"):
         tone = "good"
@@ -220,13 +230,18 @@ def _summarize_operation(trace: CausalTrace, read: KeyOperation | None) -> Statu
         )
         if reason := failure_reason(result):
             clauses.append(reason)
-    if lost := list(dict.fromkeys(arrow.to for arrow in trace.arrows if arrow.lost)):
+    # A message that a node took with it when it stopped says nothing about its receiver.
+    unanswered = (each.to for each in trace.arrows if each.lost and each.sent.node not in stopped)
+    if lost := [name for name in dict.fromkeys(unanswered) if name not in stopped]:
         tone = "warn" if tone == "good" else tone
         clauses.append(f"{joined(lost)} didn't respond")
     for step in trace.steps:
-        if isinstance(step.fact.payload, HintStored):
+        if isinstance(step.fact.payload, HintStored) and step.fact.node not in stopped:
             clauses.append(f"{step.fact.node} keeps a hint for {step.fact.payload.target}")
             break
+    if stopped:
+        tone = "warn" if tone == "good" else tone
+        clauses.append(f"{joined(stopped)} stopped before reporting a result")
     text = f"{trace_title(trace)} {outcome}{': ' if clauses else ''}{'; '.join(clauses)}."
     brief = f"{kind} {outcome}{f': {clauses[-1]}' if clauses else ''}."
     return StatusLine(text, tone, brief)

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from cluster.config import MS
 from cluster.protocol.store.ring import partition_of
 from tests.tui.dashboard.simulated_user import FIVE_NODES, SimulatedUser, simulated_user
 from tests.tui.headless import see
@@ -25,7 +26,7 @@ PANEL = "Membership"
 
 @asynccontextmanager
 async def speaker(*steps: str | int, **options: Any) -> AsyncIterator[SimulatedUser]:
-    setup = replace(FIVE_NODES, answers_per_s=0, **options)
+    setup = replace(FIVE_NODES, **{"answers_per_s": 0, **options})
     async with simulated_user(setup=setup) as user:
         await user.press("z", seconds=0)
         await perform(user, *steps)
@@ -169,6 +170,70 @@ async def test_write_is_lost_only_when_its_last_disk_is_wiped() -> None:
         await perform(user, "wipe n5", "heal", "start n5", 8)
         assert ["B"] not in stored_values(user).values()
         assert outcomes(user) == {"B": "LOST"}
+
+
+async def kill_during_write(user: SimulatedUser, value: str) -> None:
+    """Kill the slow coordinator n1 while it waits for the replicas."""
+    await perform(user, "n1 put A", "slow n1 2s", 1)
+    await user.press(*f":put {KEY} {value}", "enter", seconds=0)
+    while len(user.app.displayed_scene().view.followed.writes) < 2:
+        await user.source.advance(200 * MS)
+        user.app.feed.apply_all_facts()
+    await user.source.advance(200 * MS)
+    await perform(user, "kill n1")
+
+
+@pytest.mark.slow
+@pytest.mark.long
+async def test_write_whose_coordinator_dies_ends_as_unknown_on_every_screen() -> None:
+    async with speaker() as user:
+        await kill_during_write(user, "C")
+        for seconds in (1, 8):
+            await perform(user, seconds)
+            assert outcomes(user) == {"C": "UNKNOWN"}
+            holders = re.search(r"your C is on (.*)", text_of(user))
+            assert holders is not None
+            stored = [name for name, values in stored_values(user).items() if "C" in values]
+            assert re.findall(r"n\d", holders[1]) == sorted(stored)
+            for keys in (("z",), ("4",), ("1", "z")):  # The Overview, Messages and the picture.
+                await user.press(*keys, seconds=0)
+                text = "\n".join(user.screen().splitlines()[:-1])
+                assert "unknown" in text
+                assert "n1 stopped" in text
+                assert not re.search("didn't respond|no result yet|waiting", text)
+        await perform(user, "slow n1 nothing", "start n1", 6)
+        assert outcomes(user) == {"C": "UNKNOWN"}
+
+
+@pytest.mark.slow
+async def test_finished_write_is_not_interrupted_by_a_later_kill() -> None:
+    async with speaker("n1 put A", "kill n1", 2) as user:
+        assert "stopped" not in text_of(user)
+        await user.press("4", seconds=10)
+        assert re.search(r"put cart was saved(?!.*stopped)", user.screen())
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.parametrize("entry", ["n1", "n4"])
+async def test_kept_write_never_stands_alone_under_data_loss(entry: str) -> None:
+    steps = 3, "split n1,n2", 8, f"{entry} put A", "heal", 8
+    async with speaker(*steps, architecture="failover", answers_per_s=4) as user:
+        text = text_of(user, 80, 24)
+        assert "DATA LOSS" in text
+        is_kept = ["A"] in stored_values(user).values()
+        assert re.findall(r"(KEPT|LOST):", text) == (["KEPT", "LOST"] if is_kept else ["LOST"])
+
+
+@pytest.mark.slow
+@pytest.mark.long
+async def test_figures_of_other_clients_are_omitted() -> None:
+    async with speaker("n1 put A", answers_per_s=4) as user:
+        for step in ("pause n5", "resume n5"):
+            await perform(user, step)
+            for _ in range(12):
+                await perform(user, 1)
+                assert not re.search(r"\d (other )?(hint|key|write)", text_of(user))
 
 
 @pytest.mark.slow

@@ -37,6 +37,7 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     values.lost_key,
     values.discarded_write,
     values.lost_write,
+    requests.interrupted,
     values.unconfirmed_write,
     masters.several_masters,
     corruption.followed_record,

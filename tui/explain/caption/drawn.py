@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from cluster.facts.node import HintStored, OperationFinished, OperationStarted
 from cluster.observe.stories.disk_rows import disk_faults_during
+from cluster.observe.stories.interruptions import stopped_coordinators
 from cluster.observe.stories.sequence import corrupt_replicas, outdated_replicas
 from cluster.observe.stories.story import CausalTrace, operation_kind, operation_result
 from cluster.observe.view.model import ClusterView
@@ -39,6 +40,8 @@ class DrawnOperation(NamedTuple):
     """Those of them that had a corrupt record."""
     slow_disks: tuple[NodeId, ...] = ()
     """The nodes whose commits an injected fault delayed during a write."""
+    stopped: tuple[NodeId, ...] = ()
+    """The nodes that stopped while they handled the operation."""
 
     @property
     def is_sloppy(self) -> bool:
@@ -81,4 +84,5 @@ def drawn_operation(
         outdated=outdated_replicas(trace),
         corrupt=corrupt_replicas(trace, view),
         slow_disks=tuple(name for name, fault in faults.items() if fault.commits == "late"),
+        stopped=stopped_coordinators(trace, view),
     )

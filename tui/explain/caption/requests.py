@@ -14,6 +14,24 @@ from tui.explain.caption.values import REFUSALS, hint_caption, sloppy_quorum
 from tui.explain.meaning import Meaning
 
 
+def interrupted(moment: Moment) -> Caption | None:
+    drawn = moment.drawn
+    if drawn is None or not drawn.stopped:
+        return None
+    request = "read" if drawn.is_read else "write"
+    if drawn.result is not None and drawn.result.outcome in ("ok", "absent"):
+        second = f"Another coordinator finished the {request}."
+    elif drawn.is_read:
+        second = "The client can ask another coordinator."
+    elif drawn.result is None or drawn.result.outcome == "maybe written":
+        second = "Without its coordinator, the outcome is unknown."
+    else:
+        return None
+    firsts = f"{names(drawn.stopped)} stopped during this {request}.", "A node stopped midway."
+    wordings = [(first, second) for first in firsts]
+    return caption("coordinator", "warn", *wordings).about("stopped", drawn.stopped)
+
+
 def failed(moment: Moment) -> Caption | None:
     drawn = moment.drawn
     if drawn is None or drawn.result is None or not moment.draws_other_key:

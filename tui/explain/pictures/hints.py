@@ -96,7 +96,7 @@ def write_rows(view: ClusterView, writes: Sequence[ExampleTrace]) -> tuple[Step,
     steps: list[Step] = []
     for example, trace in writes:
         diagram = sequence_diagram_of(trace, view, KnownValues(example.value))
-        first, *rest = steps_of(trace, diagram, can_respond=True)
+        first, *rest = steps_of(trace, diagram)
         steps += [first._replace(at=example.began), *rest]
     return tuple(steps)
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.observe.details.short_values import shortened
+from cluster.observe.health.findings import cluster_state
 from cluster.observe.view.format import counted, joined
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame
@@ -28,9 +30,37 @@ class AnsweredWrite(NamedTuple):
     """The quoted words with which the client reports a successful write."""
 
 
+class _Outcome(NamedTuple):
+    word: str
+    title: str
+    reasons: Sequence[str]
+    """Variants of the reason, longest first."""
+
+
+_OTHER_LOSSES: Final = _Outcome(
+    "LOST", "SOME LOST", ("other “saved” writes are gone", "other writes")
+)
+
+
+def paint_outcomes(frame: Frame, scene: Scene, writes: Sequence[AnsweredWrite], box: Box) -> None:
+    """Draw the outcomes side by side. A surviving write mustn't suggest that all writes survived."""
+    outcomes = [_outcome_of(scene, write) for write in writes]
+    words = {outcome.word for outcome in outcomes}
+    has_data_loss = cluster_state(scene.view, scene.now) == "DATA LOSS"
+    if has_data_loss and "KEPT" in words and "LOST" not in words:
+        outcomes.append(_OTHER_LOSSES)
+    pitch = (box.width + 1) // max(1, len(outcomes))
+    for index, outcome in enumerate(outcomes):
+        _paint(frame, scene, outcome, box._replace(x=box.x + index * pitch, width=pitch - 1))
+
+
 def paint_outcome(frame: Frame, scene: Scene, write: AnsweredWrite, box: Box) -> None:
-    word, reasons = _outcome_of(scene, write)
-    role, title = _ROLES[word], f"{write.value} {word}"
+    _paint(frame, scene, _outcome_of(scene, write), box)
+
+
+def _paint(frame: Frame, scene: Scene, outcome: _Outcome, box: Box) -> None:
+    word, title, reasons = outcome
+    role = _ROLES[word]
     area, band = box.split_bottom(1)
     # The large font has only capitals, so it would misrepresent any other value.
     titles = [title, word] if title.isupper() else [word]
@@ -45,16 +75,16 @@ def paint_outcome(frame: Frame, scene: Scene, write: AnsweredWrite, box: Box) ->
     paint_tile(frame, band, [text], role, half_blocks=False)
 
 
-def _outcome_of(scene: Scene, write: AnsweredWrite) -> tuple[str, list[str]]:
-    """Compare a write's response with the stored values. Return one word, and the variants of its
-    reason, longest first.
-    """
+def _outcome_of(scene: Scene, write: AnsweredWrite) -> _Outcome:
+    """Compare a write's response with the stored values."""
     copies = followed_copies(scene)
     holders = [copy.node for copy in copies.nodes.values() if write.value in copy.values]
     if not holders and any(copy.state == "unknown" for copy in copies.nodes.values()):
-        return "UNKNOWN", ["a node hasn't reported its value"]
+        return _Outcome("UNKNOWN", f"{write.value} UNKNOWN", ["a node hasn't reported its value"])
     value = shortened(write.value, copies.values)
     stored = [f"no node has your {value}"]
+    if not write.outcome and any(copy.last_known for copy in copies.nodes.values()):
+        stored = [f"no running node has your {value}"]  # The last poll can precede the last commit.
     if holders:
         places = joined(holders), counted(len(holders), "node")
         stored = [f"your {value} is on {each}" for each in places]
@@ -65,4 +95,5 @@ def _outcome_of(scene: Scene, write: AnsweredWrite) -> tuple[str, list[str]]:
         word, response = "KEPT", f"{write.confirmation}, and"
     else:
         word, response = "LOST", f"{write.confirmation}, but"
-    return word, [*(f"{response} {each}" for each in stored), stored[-1]]
+    reasons = [*(f"{response} {each}" for each in stored), stored[-1]]
+    return _Outcome(word, f"{write.value} {word}", reasons)

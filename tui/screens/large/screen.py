@@ -34,7 +34,7 @@ from tui.screens.chrome.painter import paint_chrome
 from tui.screens.large.arrows import paint_rows
 from tui.screens.large.columns import lay_out_key_columns
 from tui.screens.large.key_cards import paint_key_cards
-from tui.screens.large.outcome import OUTCOME_ROWS, AnsweredWrite, paint_outcome
+from tui.screens.large.outcome import OUTCOME_ROWS, AnsweredWrite, paint_outcomes
 from tui.screens.large.rows import enlarged_rows
 from tui.screens.large.stage_strip import incident_tiles, paint_stage_strip
 from tui.screens.large.tiles import paint_centred
@@ -86,8 +86,10 @@ def _paint_picture(frame: Frame, scene: Scene, body: Box) -> str:
         heading = heading._replace(width=layout.walls[0] - len(SPLIT_LABEL) // 2 - heading.x)
     _paint_heading(frame, scene, copies, heading)
     box, text = box.split_bottom(0 if scene.is_guided else CAPTION_ROWS)
-    writes = [] if story.drawn is not None else tested_writes(scene, copies)
-    _paint_columns(frame, scene, layout, only_deliveries(story) if writes else story, writes, box)
+    writes = tested_writes(scene, copies) if story.drawn is None or story.drawn.stopped else []
+    if writes and story.drawn is None:
+        story = only_deliveries(story)
+    _paint_columns(frame, scene, layout, story, writes, box)
     if text.height:
         _paint_story_caption(frame, scene, copies, story, text.inset(1, 0))
     return ""
@@ -152,11 +154,11 @@ def _paint_columns(
 
 
 def _paint_outcomes(frame: Frame, scene: Scene, writes: Sequence[KeyWrite], box: Box) -> None:
-    pitch = (box.width + 1) // max(1, len(writes))
-    for index, write in enumerate(writes):
-        outcome = write.result.outcome if write.result is not None else ""
-        area = box._replace(x=box.x + index * pitch, width=pitch - 1)
-        paint_outcome(frame, scene, AnsweredWrite(write.value, outcome, _SAVED), area)
+    answered = [
+        AnsweredWrite(write.value, write.result.outcome if write.result is not None else "", _SAVED)
+        for write in writes
+    ]
+    paint_outcomes(frame, scene, answered, box)
 
 
 def _paint_story_caption(

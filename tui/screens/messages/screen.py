@@ -60,7 +60,9 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 
 def _paint_time_scaled_trace(frame: Frame, scene: Scene, trace: CausalTrace, box: Box) -> None:
     traces = TraceIndex(scene.view.trace)
-    summary = [("summary", " ".join(summary_sentences(trace, find_own_read(scene, trace))), "")]
+    summary = [
+        ("summary", " ".join(summary_sentences(trace, scene.view, find_own_read(scene, trace))), "")
+    ]
     is_wide = box.width >= 100
     step_rows = 3 if trace.find_step(scene.story_selection.step) is not None else int(is_wide)
     text_rows = len(summary) + step_rows + 2

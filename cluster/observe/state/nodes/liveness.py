@@ -103,6 +103,15 @@ def has_exited(view: ClusterView, name: NodeId, now: int) -> bool:
     return liveness(view, name, now) == "stopped" and view.nodes[name].process != "paused"
 
 
+def has_exited_since(view: ClusterView, name: NodeId, at: int) -> bool:
+    """Return whether the process that a node had at a time is known to have exited."""
+    node = view.nodes.get(name)
+    if node is None:
+        return False
+    is_relaunched = node.process == "starting" and node.process_since > at
+    return is_relaunched or node.started_at > at or has_exited(view, name, view.at)
+
+
 def fault_refusal(view: ClusterView, fault: FaultAction, now: int) -> str:
     """Return the reason to refuse a fault whose node is known to have exited, or ""."""
     return exited_node_refusal(

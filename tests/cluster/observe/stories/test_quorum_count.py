@@ -150,7 +150,7 @@ def test_rejected_write_gives_its_reason_and_says_that_it_preceded_the_election(
     (decision,) = (row for row in sequence_diagram_of(story, view).rows if row.shape == "decision")
     assert reason in decision.labels[0]
     assert response.error in decision.labels[1]
-    assert reason in summarize_trace(story).text
+    assert reason in summarize_trace(story, view).text
     assert not earlier_period_label(story, view, story.began)
 
     world.run(5)
@@ -180,7 +180,7 @@ def test_only_requests_carry_the_value_even_if_a_reply_ends_with_the_same_word(v
     world.run(1)
     view = view_of(world)
     trace = stories(view, world)[-1]
-    steps = steps_of(trace, sequence_diagram_of(trace, view, KnownValues(value)), can_respond=True)
+    steps = steps_of(trace, sequence_diagram_of(trace, view, KnownValues(value)))
     arrows = [step for step in steps if step.links]
     carrying = [step for step in arrows if step.meaning and step.meaning.values]
     assert carrying == [step for step in arrows if not step.is_reply]

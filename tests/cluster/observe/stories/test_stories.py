@@ -95,7 +95,7 @@ def test_missed_write_shows_the_lost_message_and_the_hint() -> None:
     assert lost
     kept = payloads(put, HintStored)
     assert [h.target for h in kept if isinstance(h, HintStored)] == [lost[0].to]
-    summary = summarize_trace(put)
+    summary = summarize_trace(put, seen)
     assert figures(summary.text).count(lost[0].to) == 2, "as unresponsive and as the hint's target"
     assert summary.tone == "warn"
 
@@ -109,7 +109,7 @@ def test_accusation_includes_the_probe_suspicions_and_gossip() -> None:
     learned = {s.fact.node for s in about.steps if isinstance(s.fact.payload, MemberChanged)
                and s.fact.payload.claim.state is MemberState.DEAD}  # fmt: skip
     assert len(learned) == 4
-    assert "4" in figures(summarize_trace(about).text)
+    assert "4" in figures(summarize_trace(about, seen).text)
 
 
 def test_missed_probe_causes_the_suspicion() -> None:
@@ -142,9 +142,9 @@ def test_wording_of_lost_messages_and_accusations() -> None:
     index = TraceIndex(seen.trace)
     put = operations(index, now)[-1]
     lost = next(arrow for arrow in put.arrows if arrow.lost)
-    assert f"{lost.to} didn't respond" in summarize_trace(put).text
-    assert "keeps a hint for" in summarize_trace(put).text
-    assert f"4 nodes marked {lost.to} as dead" in summarize_trace(accusation(index, now)).text
+    assert f"{lost.to} didn't respond" in summarize_trace(put, seen).text
+    assert "keeps a hint for" in summarize_trace(put, seen).text
+    assert f"4 nodes marked {lost.to} as dead" in summarize_trace(accusation(index, now), seen).text
     root = next(f for f in trace_roots(index, now) if isinstance(f.payload, OperationStarted))
     for after, phrase in ((10 * MS, "in flight"), (SECOND, "presumed lost (inferred)")):
         story = build_trace(index, root, root.at + after)

@@ -281,7 +281,7 @@ def test_a_write_into_a_network_split_is_never_drawn_as_arrived() -> None:
         trace = retained_traces(cluster.scene).playing
         if trace is None or trace.subject != "operation" or trace.began < split_at:
             continue
-        steps = steps_of(trace, diagram_with_values(cluster.scene, trace), can_respond=True)
+        steps = steps_of(trace, diagram_with_values(cluster.scene, trace))
         endings |= {link.ending for step in steps for link in step.links if link.target == "n1"}
     assert endings == {"in flight", "lost"}
 

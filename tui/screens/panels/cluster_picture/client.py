@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.observe.details.key_copies import KeyCopies
 from cluster.observe.details.key_writes import KeyWrite
-from cluster.observe.state.nodes.liveness import has_exited
+from cluster.observe.state.nodes.liveness import has_exited_since
 from cluster.observe.stories.message_wording import WriteOutcome
 from cluster.observe.view.key_operation import KeyOperation, KeyOutcome
 from cluster.values.key_names import escape_key
@@ -97,7 +97,7 @@ def _latest_operation(scene: Scene) -> KeyOperation | None:
         return own
     write = later[-1]
     outcome = _TRACED_OUTCOMES[write.outcome]
-    if outcome == "pending" and has_exited(scene.view, write.node, scene.now):
+    if outcome == "pending" and has_exited_since(scene.view, write.node, write.began):
         outcome = "unknown"
     return KeyOperation("put", copies.key, write.value, write.node, at=write.began, outcome=outcome)
 
