@@ -39,13 +39,13 @@ def choose_coordinator(
     view: ClusterView, now: int, key: str, selected: NodeId | None
 ) -> NodeId | None:
     """Choose the node to send a read or write to. Use the selected node, unless its process has
-    exited.
+    exited or is paused. A node is often selected only because the user has just injected that fault.
 
     Otherwise, prefer a healthy replica of the key, because a replica doesn't have to forward a
     write.
     """
     running = {n.name: n for n in view.nodes.values() if n.process != "gone" and not n.departed}
-    if selected in running:
+    if selected in running and running[selected].process != "paused":
         return selected
     _, _, replicas = key_hash_partition_and_owners(key, most_common_ring(view.nodes, now))
     candidates = [name for name in (*replicas, *running) if name in running]

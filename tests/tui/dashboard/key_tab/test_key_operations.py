@@ -24,6 +24,7 @@ from cluster.protocol.store.ring import partition_of
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from cluster.values.replicas import ReplicaJson
+from tests.tui.dashboard.simulated_user import simulated_user
 from tests.tui.headless import FakeHands, dashboard, letters, see, see_cluster, see_notice
 from tests.tui.story import DEAD, N4, QUIET, scene_at, view_at
 from tui.dashboard.actions import SHOWING_PAST
@@ -190,6 +191,19 @@ def test_request_avoids_a_selected_node_that_is_down() -> None:
     assert choose_coordinator(view, DEAD, "cat", N1) == N1
     assert choose_coordinator(view, DEAD, "cat", N4) in view.nodes.keys() - {N4}
     assert choose_coordinator(ClusterView(), DEAD, "cat", None) is None
+
+
+@pytest.mark.slow
+async def test_write_avoids_the_node_that_the_user_has_just_paused() -> None:
+    async with simulated_user() as user:
+        await user.press(*":put cart A", "enter", seconds=1)
+        await user.press("down", "p", seconds=1)
+        paused = user.app.state.selection.selected
+        await user.press(*":put cart C", "enter", seconds=2)
+        await see(user.pilot, lambda: user.app.displayed_scene().operation.outcome == "ok")
+        assert paused not in user.app.displayed_scene().operation.replicas
+        await user.press(*f":put cart D via {paused}", "enter", seconds=0)
+        assert user.app.displayed_scene().operation.node == paused
 
 
 @pytest.mark.parametrize(("has_token", "has_store"), [(True, True), (True, False), (False, True)])
