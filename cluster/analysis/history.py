@@ -221,7 +221,9 @@ class RunHistory(Struct, frozen=True):
     an anomaly.
     """
     began: int = 0
-    """Start time of the run in microseconds, or 0 to use the time of the first operation."""
+    """Start time of the run in microseconds, or 0 to use the time of the first operation. Earlier
+    operations prepare the run, and don't count towards its availability.
+    """
     until: int = 0
     """End time of the run in microseconds, or 0 to use the time of the last operation."""
 

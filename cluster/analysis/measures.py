@@ -115,16 +115,17 @@ def compute_run_metrics(
     last = max((max(op.invoked, op.ended) for op in operations), default=began)
     until = history.until or last
     availability = AvailabilityTracker(began, bucket_us, latency_max_us)
-    waiting = deque(sorted(operations, key=lambda op: (op.invoked, op.number)))
+    measured = [op for op in operations if op.invoked >= began]
+    waiting = deque(sorted(measured, key=lambda op: (op.invoked, op.number)))
     completed: set[int] = set()
-    for op in sorted(operations, key=lambda op: (op.ended or NEVER, op.number)):
+    for op in sorted(measured, key=lambda op: (op.ended or NEVER, op.number)):
         completed.add(op.number)
         while waiting and waiting[0].number in completed:
             waiting.popleft()
         availability.record_operation(op, waiting[0].invoked if waiting else None)
     outage = availability.longest_outage(max(until, last))
     writes = _find_write_anomalies(history)
-    lost_indexes = {(each.write.invoked - began) // bucket_us for each in writes.lost}
+    lost_indexes = {max(0, each.write.invoked - began) // bucket_us for each in writes.lost}
     return RunMetrics(
         began=began,
         until=until,

@@ -8,6 +8,7 @@ from cluster.experiments.compare.results import (
     ArchitectureResult,
     NodeRequestCounts,
     format_duration,
+    format_success_rate,
 )
 from cluster.experiments.compare.schedules import SchedulePlan
 
@@ -66,14 +67,14 @@ def _describe_availability(result: ArchitectureResult, plan: SchedulePlan) -> st
     """
     started_at, ended = plan.fault_period_us
     span = format_duration(ended - started_at)
-    share = result.during.success_rate
-    if share is None:
+    if not result.during.attempted_count:
         return "received no requests"
     if result.during.ok == 0:
         alive = sum(1 for counts in result.asked if counts.tried)
         return f"served no requests for {span} with {alive} nodes alive"
     unserved = [counts.node for counts in result.asked if counts.tried and not counts.ok]
-    description = f"served {format_percent(share, 1)} during the {span} fault"
+    reads, writes = map(format_success_rate, (result.reads_during, result.writes_during))
+    description = f"served {reads} of the reads and {writes} of the writes during the {span} fault"
     if unserved:
         description += f", none on {' '.join(unserved)}"
     elif plan.name == "split-2-3" and both_sides_accepted_writes(result.asked, plan):

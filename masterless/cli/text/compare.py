@@ -20,6 +20,7 @@ from cluster.experiments.compare.results import (
     Comparison,
     all_safety_violations,
     format_duration,
+    format_success_rate,
 )
 from cluster.experiments.pairs.model import (
     BOUNDS,
@@ -44,8 +45,8 @@ NO_REQUESTS: Final = "·"
 INDENT: Final = 2
 NAME: Final = 11
 COLUMN_HEADINGS: Final = (
-    "succeeded",
-    "in fault",
+    "reads\nin fault",
+    "writes\nin fault",
     "total\noutage",
     "lost",
     "stale",
@@ -53,19 +54,19 @@ COLUMN_HEADINGS: Final = (
     "moved",
     "register",
 )
-"""Column headings: overall success rate, success rate during the fault, longest total outage,
+"""Column headings: success rates of reads and of writes during the fault, longest total outage,
 lost acknowledged writes, stale reads, time with two masters, fraction of replicas moved, and whether
 the contended keys were linearizable.
 """
 LEGEND: Final = (
     f"{LEVELS[-1]} all succeeded  {LEVELS[1]} half  {ALL_FAILED} none  {LOST_WRITES} lost writes  "
-    "in fault: success rate during the "
+    "in fault: share served during the "
     "fault  total outage: longest time in which no node served a request  "
     "lost: lost/acknowledged writes  moved: share of the replicas, counted for each move  "
     "register: whether the few contended keys were linearizable"
 )
 _DEPENDENT_WRITES_NOTE: Final = (
-    "Each write follows a read. If that read has no quorum, both count as failed."
+    "Each write follows a read. If a node rejects the read, its client writes without a context."
 )
 _ONE_RUN_NOTE: Final = "These figures come from one run of each design. They vary with --seed."
 
@@ -144,8 +145,8 @@ def _metric_cells(result: ArchitectureResult) -> tuple[str, ...]:
     if measures.unread:
         lost += f" +{measures.unread:,}?"
     return (
-        format_success_rate(measures.total),
-        format_success_rate(result.during),
+        format_success_rate(result.reads_during),
+        format_success_rate(result.writes_during),
         outage_text(result) or "none",
         lost,
         f"{measures.stale_count:,}",
@@ -153,10 +154,6 @@ def _metric_cells(result: ArchitectureResult) -> tuple[str, ...]:
         format_percent(result.moved_replicas_fraction, 1),
         result.single.answer,
     )
-
-
-def format_success_rate(bucket: OutcomeCounts) -> str:
-    return "-" if bucket.success_rate is None else format_percent(bucket.success_rate, 1)
 
 
 def availability_chart(
@@ -224,6 +221,8 @@ def _architecture_json(row: ArchitectureResult) -> dict[str, Any]:
         "verdict": row.verdict,
         "answered": _outcome_counts_json(measures.total),
         "answered_meanwhile": _outcome_counts_json(row.during),
+        "reads_meanwhile": _outcome_counts_json(row.reads_during),
+        "writes_meanwhile": _outcome_counts_json(row.writes_during),
         "longest_outage_s": outage.duration_us / SECOND,
         "longest_outage_began_s": outage.began / SECOND,
         "writes_acknowledged": measures.acknowledged,

@@ -61,9 +61,22 @@ def test_masterless_accepts_and_keeps_writes_on_both_sides_of_a_partition() -> N
     found = row("split-2-3", "masterless")
     written = {each.node for each in found.asked if each.written > 5}
     assert written == {"n1", "n2", "n3", "n4", "n5"}
+    assert found.writes_during.success_rate == 1
+    assert found.reads_during.success_rate > 0.95
     assert found.measures.lost_count == found.measures.unread == 0
     assert found.settled_us is not None
     assert found.measures.stale_count > 0
+
+
+@pytest.mark.slow
+def test_ordinary_keys_exist_and_a_rejected_read_is_followed_by_its_write() -> None:
+    operations = run_simulation(ComparisonJob("split-2-3", SEED, "majority")).evidence.operations
+    reads = [op for op in operations if op.kind == "read" and op.key.startswith("k")]
+    assert all(op.read_values for op in reads if op.outcome == "ok")
+    sent = {(op.client, op.invoked) for op in operations if op.kind == "write" and op.node}
+    rejected = {(op.client, op.ended) for op in reads if op.outcome != "ok"}
+    assert len(rejected) > 30
+    assert rejected <= sent
 
 
 @pytest.mark.slow

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import pytest
 
-from cluster.config import MS, SECOND
+from cluster.config import MS, ORDERED_ARCHITECTURES, SECOND
 from cluster.experiments.compare.schedules import CLIENT_TIMEOUT_US, ScheduledClients
 from cluster.experiments.compare.simulated import compare_architectures
 from cluster.observe.view.model import ClusterView
@@ -20,6 +20,8 @@ from tui.scene import CompareState, Scene
 from tui.screens.registry import paint_screen
 
 DURATION_US = 14 * SECOND
+SEED = 2
+"""A seed with which `masterless` fails a read in the split."""
 ROW = re.compile(
     r"(?P<outage>none|[\d.]+ s) +(?P<lost>\d+) of (?P<saved>\d+) +(?P<stale>\d+)"
     r" +(?P<masters>–|never|[\d.]+ m?s) +(?P<moved>\d+) *\n(?P<conclusion>.*)"
@@ -27,7 +29,7 @@ ROW = re.compile(
 
 
 class Witness:
-    """Watches the nodes from the start of the clients. Its times count from that start."""
+    """Watches the nodes from the first writes. Its times count from the start of the schedule."""
 
     def __init__(self, clients: ScheduledClients) -> None:
         self.world, self.planned = clients.nodes, clients._plan
@@ -42,6 +44,11 @@ class Witness:
         self._clients, self._start_request = clients, clients._start_request
         clients._start_request = self._on_start
         self.world.watchers.append(self._look_at_nodes)
+
+    def start_clock(self) -> None:
+        elapsed, self._began = self.world.now - self._began, self.world.now
+        for call in self.served:
+            call.at, call.answered_at = call.at - elapsed - 1, call.answered_at - elapsed - 1
 
     def _on_start(self, planned) -> None:
         """Record a planned write that is skipped because another client writes the same hot key."""
@@ -86,10 +93,13 @@ class Witness:
         return any(sibling.value not in older for sibling in versions.siblings)
 
     def is_lost(self, write: Call) -> bool:
-        """Return whether no disk has a write, unless a client read it and saved a replacement."""
+        """Return whether no disk has a write, unless a client saved a replacement. A master
+        also lets a write without a context replace a value.
+        """
         key = write.request.key
-        for later in self.saved:
-            seen = later.request.context if later.request.key == key else {}
+        has_master = self.world.config.architecture.kind in ORDERED_ARCHITECTURES
+        for later in (each for each in self.saved if each.request.key == key):
+            seen = later.request.context
             if all(seen.get(actor, 0) >= n for actor, n in write.response.context.items()):
                 return False
         partition = partition_of(key, self.world.config.ring.partitions)
@@ -113,17 +123,29 @@ class Witness:
         load -= sum(began <= at < ended for at in self._skipped_writes)
         return sum(began <= call.at < ended for call in self.served) / load
 
+    def read_and_write_shares(self, began: int, ended: int) -> list[float]:
+        planned = [each for each in self.planned if began <= each.at < ended]
+        writes = sum(not each.reads_only for each in planned)
+        writes -= sum(began <= at < ended for at in self._skipped_writes)
+        served = [type(call.request) for call in self.served if began <= call.at < ended]
+        return [served.count(GetRequest) / len(planned), served.count(PutRequest) / writes]
+
 
 @pytest.fixture
 def witnesses(monkeypatch: pytest.MonkeyPatch) -> list[Witness]:
     """The witness of each simulation that the test runs."""
     witnesses: list[Witness] = []
-    start = ScheduledClients.start
+    write_first_values, start = ScheduledClients.write_first_values, ScheduledClients.start
+
+    def write_with_witness(clients: ScheduledClients, on_done) -> None:
+        witnesses.append(Witness(clients))
+        write_first_values(clients, on_done)
 
     def start_with_witness(clients: ScheduledClients) -> None:
-        witnesses.append(Witness(clients))
+        witnesses[-1].start_clock()
         start(clients)
 
+    monkeypatch.setattr(ScheduledClients, "write_first_values", write_with_witness)
     monkeypatch.setattr(ScheduledClients, "start", start_with_witness)
     return witnesses
 
@@ -146,7 +168,7 @@ def witnesses(monkeypatch: pytest.MonkeyPatch) -> list[Witness]:
     ],
 )
 def test_results_are_true(schedule, architecture, witnesses: list[Witness]) -> None:
-    comparison = compare_architectures(schedule, 1, [architecture], duration_us=DURATION_US)
+    comparison = compare_architectures(schedule, SEED, [architecture], duration_us=DURATION_US)
     scene = Scene(ClusterView(), 0, compare=CompareState(schedule, found={schedule: comparison}))
     *_, results = panels(paint_screen("compare", scene, 120, 36))
     (witness,), row = witnesses, ROW.search(results)
@@ -174,12 +196,15 @@ def test_results_are_true(schedule, architecture, witnesses: list[Witness]) -> N
     # A skipped write counts as failed if its read fails, hence the tolerance.
     share = pytest.approx(witness.served_share(*comparison.hurt_us), abs=0.02)
     assert comparison.rows[0].during.success_rate == share
-    measured_percent = 100 * comparison.rows[0].during.success_rate
+    measured = comparison.rows[0].reads_during, comparison.rows[0].writes_during
+    shares = [counts.success_rate for counts in measured]
+    assert shares == pytest.approx(witness.read_and_write_shares(*comparison.hurt_us), abs=0.02)
     *_, narrow_results = panels(paint_screen("compare", scene, 80, 24))
     for text in (row["conclusion"], narrow_results):
         percents = re.findall(r"([\d.]+)%", text)
         assert percents or not int(row["lost"])
-        assert all(abs(float(percent) - measured_percent) <= 0.5 for percent in percents)
+        if percents:
+            assert [float(each) / 100 for each in percents] == pytest.approx(shares, abs=0.005)
     is_explained = schedule == "split-2-3" and architecture == "masterless"
     for size in ((80, 24), (120, 36)):
         screen = "".join(paint_screen("compare", scene, *size).lines())

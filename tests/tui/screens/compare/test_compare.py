@@ -76,7 +76,8 @@ def row(name: ArchitectureName) -> ArchitectureResult:
     return ArchitectureResult(
         architecture=name,
         measures=measures,
-        during=OutcomeCounts(FAULT_US[0], DURING[name], 20 - DURING[name]),
+        reads_during=OutcomeCounts(FAULT_US[0], DURING[name], 20 - DURING[name]),
+        writes_during=OutcomeCounts(FAULT_US[0], DURING[name], 20 - DURING[name]),
         asked=(),
         moved=KeyMoves(replicas=192, replicas_moved=265 if name == "primary" else 0),
         discards=(),
