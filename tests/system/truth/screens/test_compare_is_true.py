@@ -100,6 +100,9 @@ class Witness:
         has_master = self.world.config.architecture.kind in ORDERED_ARCHITECTURES
         for later in (each for each in self.saved if each.request.key == key):
             seen = later.request.context
+            is_blind = has_master and not seen and later.at > write.answered_at
+            if is_blind and later.response.replicas == write.response.replicas:
+                return False
             if all(seen.get(actor, 0) >= n for actor, n in write.response.context.items()):
                 return False
         partition = partition_of(key, self.world.config.ring.partitions)
