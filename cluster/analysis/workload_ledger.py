@@ -17,6 +17,7 @@ from cluster.analysis.history import ClientOperation
 from cluster.analysis.write_attempts import WriteAttempts
 from cluster.config import DurationUs, TimeUs
 from cluster.facts.observer import WorkloadCounted, WritesAudited
+from cluster.values.hot_key import ORDINARY_EVERY
 
 
 class WorkloadLedger:
@@ -37,12 +38,22 @@ class WorkloadLedger:
         """Number of completed audits."""
         self.lost_key = ""
         """A lost key that every later sample must include, so that none overlooks a known loss."""
+        self.hot_key = ""
+        """The key that most requests read, or an empty string."""
+        self._hot_turn = 0
         self._pending: dict[int, ClientOperation] = {}
         self._attempts = 0
         """Number of operations that have finished since the last report."""
         self._successes = 0
         self._write_outages: list[Outage] = []
         """The outages for the next report."""
+
+    def take_hot_turn(self) -> bool:
+        """Return whether the next request reads `hot_key`."""
+        if not self.hot_key:
+            return False
+        self._hot_turn += 1
+        return self._hot_turn % ORDINARY_EVERY != 0
 
     def begin(self, operation: ClientOperation) -> None:
         """Note that an operation is waiting for its outcome. It must have its number already."""
@@ -113,4 +124,5 @@ class WorkloadLedger:
             unanswered=audit.unreadable,
             current_outage_us=self.running.current_outage(now, self._waiting_since()).duration_us,
             write_outages=tuple((now - each.began, now - each.ended) for each in recent),
+            hot_key=self.hot_key,
         )

@@ -160,6 +160,8 @@ class WorkloadCounted(Struct, frozen=True, array_like=True, tag="load.count"):
     """The outages of writes that ended in this interval or still last. Each has its start and its
     end, in microseconds before this report.
     """
+    hot_key: str = ""
+    """The key that most requests read, or an empty string."""
 
     @property
     def lost(self) -> int:

@@ -255,8 +255,12 @@ class NodeStatusReporter(Struct):
     def _take_operation_rates(self) -> OperationRates:
         rates = self.sources.coordinator.operations.latencies.take_interval_rates()
         counter, self.out.requests = self.out.requests, RequestCounter()
+        as_replica, self.out.replica_operations = self.out.replica_operations, 0
         rates = replace(
-            rates, valid=counter.valid_requests("keys"), errors=counter.errors_by_class()
+            rates,
+            valid=counter.valid_requests("keys"),
+            errors=counter.errors_by_class(),
+            as_replica=as_replica,
         )
         self.operations.add_requests(self.out.now, rates, counter)
         return rates

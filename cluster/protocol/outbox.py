@@ -80,6 +80,8 @@ class Outbox:
         self.sent: defaultdict[str, int] = defaultdict(int)
         self.received: defaultdict[str, int] = defaultdict(int)
         self.untraced = 0
+        self.replica_operations = 0
+        """The next value of `OperationRates.as_replica`."""
         self.delivered = 0
         """Number of messages delivered to topic subscribers since the last metrics report."""
         self.published = 0

@@ -224,6 +224,10 @@ class OperationRates(Struct, frozen=True, array_like=True, gc=False):
     """The valid reads and writes. None for external systems and earlier releases."""
     errors: tuple[tuple[str, str, int], ...] = ()
     """The error responses of all services, as (`RequestService`, `ErrorClass`, count)."""
+    as_replica: int | None = None
+    """Number of reads and writes of the node's own records, for any coordinator. None for external
+    systems and earlier releases.
+    """
 
     @property
     def key_requests(self) -> ValidRequests:

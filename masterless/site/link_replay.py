@@ -26,6 +26,7 @@ from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.stepping.steps import StepCommand
 from cluster.values.fault_actions import requested_fault
+from cluster.values.hot_key import HotKey
 
 ACTION_SHOWN_US: Final = 4 * SECOND
 """The least real time for which an action is shown at normal speed."""
@@ -119,7 +120,7 @@ def describe_action(action: UserAction) -> str:
     """Return an action in the words of the command line, such as `kill n5`."""
     if isinstance(action, ManualRequest):
         return f"{action.label} through {action.request.node}"
-    if isinstance(action, StepCommand):
+    if isinstance(action, StepCommand | HotKey):
         return action.text
     if isinstance(action, WriterOrder) and action.second_key:
         return f"show the key {action.second_key}"

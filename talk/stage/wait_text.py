@@ -75,6 +75,7 @@ _ACTIONS: Final = {
     "fill": "the players to answer",
     "final": "the nodes to start",
     "heal": "the network to heal",
+    "hot": "the clients to change their key",
     "idle": "the nodes to start",
     "isolate": "{0} to lose its links",
     "kill": "{0} to stop",

@@ -7,9 +7,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.observe.state.rates import hot_key
 from cluster.observe.view.format import capitalized
 from cluster.observe.view.key_operation import truncate_label
 from cluster.observe.wording.quorums import quorum_rule
+from cluster.values.hot_key import HOT, HotKey
 from cluster.values.key_names import escape_key
 from cluster.values.key_requests import REQUESTS, KeyRequest, RequestVerb
 from tui.actions.model import FollowKey, Offer, OpenSubmenu
@@ -81,11 +83,20 @@ def _through(scene: Scene) -> str:
 
 
 def request_offers(scene: Scene) -> Iterator[Offer]:
-    """Offer a delete of the followed key, and each typed update of a key that has its type."""
+    """Offer a delete, each typed update of a key that has its type, and a hot key."""
     for verb, row in REQUESTS.items():
         if verb == "delete" or row.updates:
             request = _suggested_request(scene, verb)
             yield Offer(verb, _label(scene, request), "prompt", request)
+    if hot_key(scene.view):
+        yield Offer(HOT, "End the hot key", "prompt", HotKey())
+    elif (
+        scene.view.load is not None
+        and not scene.is_browser_viewer
+        and (key := scene.view.followed.key)
+    ):
+        label = f"Make {truncate_label(escape_key(key))} a hot key"
+        yield Offer(HOT, label, "prompt", HotKey(key))
 
 
 def _suggested_request(scene: Scene, verb: RequestVerb) -> KeyRequest:

@@ -26,6 +26,7 @@ from cluster.observe.view.model import ClusterView, Simulated
 from cluster.observe.view.names import Action
 from cluster.runtime.tasks import TaskSet
 from cluster.sim.workers import WorkerDiedError, WorkerHandle, start_worker
+from cluster.values.hot_key import HotKey
 from cluster.values.members import NodeId
 from tui.keymap import BY_ACTION
 
@@ -298,6 +299,10 @@ class SimSource:
     async def order_writer(self, order: WriterOrder) -> str:
         """Pass an order to the demo's writer, and return the writer's key. Raises LabError."""
         return (await self._send_or_raise(order)).message
+
+    async def point_clients(self, hot: HotKey) -> Notice:
+        """Make the clients read a hot key, or use their usual keys again. Raises LabError."""
+        return (await self._send_or_raise(hot)).message
 
     async def step_and_describe(self, command: StepCommand) -> Notice:
         """Apply a step command and return its explanation. Raises LabError if it is rejected."""

@@ -31,6 +31,7 @@ from cluster.runtime.http_api.http_client import HttpApiClient, HttpApiError, ke
 from cluster.runtime.http_api.routes_kv import TRACE, encode_context_header
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.fault_actions import FaultAction, FaultRequest, requested_fault
+from cluster.values.hot_key import HotKey
 from cluster.values.members import Address, NodeId
 
 RECOVERY_POLL_S: Final = 0.5
@@ -134,6 +135,9 @@ class DemoSource:
                     self._live.copies.report(key, name, held)
         return await self._demo.apply_fault(request)
 
+    async def point_clients(self, hot: HotKey) -> OutcomeMessage:
+        return self._demo.point_clients(hot)
+
     async def stop(self) -> None:
         await self._demo.stop()
 
@@ -150,6 +154,9 @@ class DemoSource:
             return self.writer.key
         if order.verb == "pause":
             self._live.copies.forget_choice()
+            self._demo.workload.totals.hot_key = (
+                ""  # Its reads would repair the experiment's replicas.
+            )
         if order.verb == "pause" or self.writer.key != earlier_key:
             self._live.copies.follow_demo_key(self.writer.key)
         if order.verb == "pause" and self._writes:

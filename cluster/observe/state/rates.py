@@ -113,6 +113,11 @@ def current_rates(nodes: Iterable[NodeView], now: int, *rates: Rate) -> list[flo
     return [series[0] for series in _total_series_of_each(nodes, now, complete_slots(now), rates)]
 
 
+def hot_key(view: ClusterView) -> str:
+    """Return the key that the demo's clients have been pointed at, or an empty string."""
+    return view.load.hot_key if view.load is not None else ""
+
+
 def qualify_total(view: ClusterView, total: str) -> str:
     """Mark a total of the nodes' reports as a lower bound if only a sample of the nodes reports."""
     return f"at least {total}" if total and view.sample is not None else total

@@ -168,6 +168,11 @@ def operations_per_second(sample: Sample) -> float:
     return per_second(sample, sample.rates.puts + sample.rates.gets)
 
 
+def replica_operations_per_second(sample: Sample) -> float:
+    """Return the reads and writes per second of a node's own records."""
+    return per_second(sample, sample.rates.as_replica or 0)
+
+
 def mean(values: Sequence[float]) -> float:
     """Return the arithmetic mean, or 0 for no values."""
     return sum(values) / len(values) if values else 0.0

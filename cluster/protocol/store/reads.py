@@ -120,6 +120,7 @@ class Reads:
 
     def read_own_replica(self, number: int, partition: int, key: bytes) -> ReplicaValue:
         """Return this node's response to the read `number`."""
+        self._out.replica_operations += 1
         versions = self._replica.read(partition, key)  # A corrupt record changes `receiving`.
         receiving = partition in self.receiving or self._members.is_waiting
         return ReplicaValue(

@@ -136,6 +136,7 @@ class Writes:
     ) -> Refusal | WriteResponse | None:
         op.pending[local_target.node] = local_target.hint_for
         op.asked.add(local_target.node)
+        self._out.replica_operations += 1
         versions = self._replica.apply_client_write(
             op.partition,
             request,

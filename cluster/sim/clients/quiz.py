@@ -147,10 +147,13 @@ class QuizClients(KeyClients):
 
     def start_operation(self) -> None:
         """Start one random read or write."""
+        if self.totals.take_hot_turn():
+            self._read(self.history.begin_operation(0, "read", self.totals.hot_key, self.now))
+            return
         self._turn += 1
         rng = self._rng
         if not self.is_pinned and rng.random() < READS:
-            self._read(rng.randrange(KEYS_MAX))
+            self._read(self._begin_read(rng.randrange(KEYS_MAX)))
         else:
             self._write(self._turn % KEYS_MAX)
 
@@ -205,8 +208,7 @@ class QuizClients(KeyClients):
         node = self.names[self._turn % len(self.names)]
         self.send_request(node, operation, request, after_attempt)
 
-    def _read(self, key_index: int) -> None:
-        op = self._begin_read(key_index)
+    def _read(self, op: KeyOperation) -> None:
         self.totals.begin(op)
         self._send_read(op, self.totals.end)
 

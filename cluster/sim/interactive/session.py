@@ -81,6 +81,7 @@ from cluster.sim.stepping.undo import UndoCheckpoints
 from cluster.values.fault_actions import FaultAction, Toggle, requested_fault
 from cluster.values.fault_state import FaultRefusedError
 from cluster.values.faults import LastingFault
+from cluster.values.hot_key import NO_CLIENTS, HotKey
 from cluster.values.members import Claim, MemberState, NodeId
 
 STILL_REWINDING: Final = "a rewind is in progress; wait until it finishes"
@@ -262,6 +263,11 @@ class InteractiveSim:
         if isinstance(action, WriterOrder):
             self.background.obey(action)
             return self.background.writer.key
+        if isinstance(action, HotKey):
+            if not self.setup.answers_per_s:
+                raise FaultRefusedError(NO_CLIENTS, "other")
+            self.players.totals.hot_key = action.key
+            return action.summary
         if action.request.is_write:
             self.background.writer.release(action.request.key)
         return self.stepper.start_request(
@@ -502,7 +508,14 @@ class WatchSession:
                     return self._build_response(error_text=STILL_REWINDING, code="rewinding")
                 self._replay_queue.clear()
                 self.simulation.step(command)
-            case FaultAction() | Toggle() | ManualRequest() | StepCommand() | WriterOrder():
+            case (
+                FaultAction()
+                | Toggle()
+                | ManualRequest()
+                | StepCommand()
+                | WriterOrder()
+                | HotKey()
+            ):
                 return self._apply_user_action(command)
             case ReplicaQuery():
                 return replace(

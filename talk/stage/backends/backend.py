@@ -20,6 +20,7 @@ from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.values.fault_actions import FaultRequest
+from cluster.values.hot_key import HotKey
 from talk.deck.model import Act, ClusterSpec
 
 ProgressSink = Callable[[str], None]
@@ -127,6 +128,10 @@ class ManualBackend(Protocol):
 
     async def apply_fault(self, request: FaultRequest) -> ActionSummary:
         """Inject a fault that is not part of a cue. Raise `LabError` if it is rejected."""
+        ...
+
+    async def point_clients(self, hot: HotKey) -> ActionSummary:
+        """Make the clients read a hot key, or use their usual keys again. Raises `LabError`."""
         ...
 
     def observe_key(self, key: str) -> None:

@@ -36,6 +36,7 @@ from cluster.runtime.http_api.http_client import HttpApiClient, HttpApiError
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.values.fault_actions import FaultAction, FaultRequest
+from cluster.values.hot_key import NO_CLIENTS, HotKey, parse_hot_key
 from cluster.values.key_requests import Quorums
 from cluster.values.members import Address, NodeId
 from talk.deck.model import Act, ClusterSpec
@@ -167,6 +168,7 @@ class LiveBackend:
         """Undo all actions on the cluster. Return False if it can't be restored to its initial
         state.
         """
+        demo.point_clients(HotKey())
         try:
             while demo.lab.can_undo:
                 await demo.apply_fault(FaultAction("undo"))
@@ -287,6 +289,11 @@ class LiveBackend:
         self._demo.lab.check_fault(request)
         return await self._inject(self._demo, request)
 
+    async def point_clients(self, hot: HotKey) -> ActionSummary:
+        if self._demo is None or self._need is None or not self._need.answers_per_s:
+            raise LabError(NO_CLIENTS)
+        return self._demo.point_clients(hot)
+
     async def _inject(self, demo: Demo, request: FaultRequest) -> ActionSummary:
         if self._key_writer is not None:
             return await self._key_writer.apply_scripted_fault(request)
@@ -337,6 +344,8 @@ class LiveBackend:
                 before = demo.workload.acknowledged
                 await demo.workload.write_extra_quiz_answers(int(count))
                 return f"{demo.workload.acknowledged - before:,} answers acknowledged"
+            case "hot", (key,):
+                return await self.point_clients(parse_hot_key(key))
             case "audit", ():
                 await demo.lab.wait_until_serving()
                 await demo.lab.wait_for_hint_delivery()

@@ -31,6 +31,7 @@ from cluster.sim.simulator import START
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.sim.stepping.steps import STEP_SYNTAX, parse_step
 from cluster.values.fault_actions import FaultRequest
+from cluster.values.hot_key import HotKey, parse_hot_key
 from cluster.values.key_requests import Quorums
 from cluster.values.members import NodeId
 from cluster.values.rooms import Durability
@@ -171,6 +172,9 @@ class SimulatedBackend:
     async def apply_fault(self, request: FaultRequest) -> ActionSummary:
         return self._apply_user_action(request)
 
+    async def point_clients(self, hot: HotKey) -> ActionSummary:
+        return self._apply_user_action(hot)
+
     async def hold_timers(self, timers: tuple[HeldTimer, ...]) -> None:
         if self._watched is None:
             return
@@ -213,6 +217,8 @@ class SimulatedBackend:
         match action.verb:
             case "put":
                 return self._write_quiz_answers(world, int(args[0]))
+            case "hot":
+                return self._apply_action(world, parse_hot_key(args[0]))
             case "audit":
                 return self._check_for_lost_writes(world)
             case "fill":
@@ -362,7 +368,7 @@ class RealTimeSimBackend:
         self._world = backend
         self.apply_fault, self.send_operation = backend.apply_fault, backend.send_operation
         self.observe_key, self.read_replicas = backend.observe_key, backend.read_replicas
-        self.hold_timers = backend.hold_timers
+        self.hold_timers, self.point_clients = backend.hold_timers, backend.point_clients
         self._last_ns = monotonic_ns()
 
     def label(self) -> str:

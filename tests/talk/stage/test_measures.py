@@ -131,6 +131,8 @@ ROWS: list[Row] = [
     ("homes-moved", stories.left, "gone", ">", 0),
     ("live-replicas your-answer", stories.hinted, "written", "=", 2),
     ("live-replicas your-answer", stories.hinted, "back", "=", 3),
+    ("replica-work cat", stories.heated, "even", "<", 75),
+    ("replica-work cat", stories.heated, "hot", ">", 90),
     ("largest-share", stories.left, "stays", "<=", 1.25),
     ("largest-share", stories.left, "gone", ">=", 1),
     ("running", stories.death, "quiet", "=", 5),

@@ -119,7 +119,7 @@ def test_invalid_command_raises_a_one_line_error(line: str, message: str) -> Non
 
 
 def test_later_commands_take_no_abbreviation_from_another_command() -> None:
-    later = {"delete", "increment", "insert", "remove", "lww"}
+    later = {"delete", "increment", "insert", "remove", "lww", "hot"}
 
     def meaning(word: str) -> str:
         try:

@@ -25,7 +25,7 @@ from typing import Final
 from cluster.observe.details.key_copies import KeyCopies
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
-from tui.explain.caption import clocks, corruption, faults, masters, requests, values
+from tui.explain.caption import clocks, corruption, faults, hot_key, masters, requests, values
 from tui.explain.caption.drawn import DrawnOperation
 from tui.explain.caption.moment import Caption, Moment, observe_moment
 
@@ -69,6 +69,7 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     faults.failed_node,
     faults.cut_link,
     faults.slow_node,
+    hot_key.busy_replicas,
     requests.forwarded,
     faults.joining_node,
     faults.lost_data,

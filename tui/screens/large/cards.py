@@ -24,6 +24,8 @@ class CardBody(NamedTuple):
     brief_note: str = ""
     stored: tuple[str, ...] = ()
     """The stored values that `value` joins. Empty if `value` is a remark, such as "no value"."""
+    widest: str = ""
+    """A text that sets the size of the letters, so that the figures of several cards are comparable."""
 
 
 def paint_crown(frame: Frame, scene: Scene, row: Box) -> None:
@@ -39,7 +41,7 @@ def paint_body(frame: Frame, scene: Scene, name: NodeId, body: CardBody, box: Bo
     # The large font has only capitals, so any other value needs its exact spelling below it.
     is_exact = body.value == body.value.upper()
     large, spelling = area.split_bottom(0 if is_exact else 1)
-    if (is_exact or body.stored) and (letters := _large_letters(scene, body.value, large)):
+    if (is_exact or body.stored) and (letters := _large_letters(scene, body, large)):
         frame.add_alt_text(f"{name} {body.value}")
         for y, row in enumerate(letters, large.y + (large.height - len(letters) + 1) // 2):
             frame.text(area.x, y, row.center(area.width), body.style.fg, bg=body.style.bg)
@@ -51,11 +53,13 @@ def paint_body(frame: Frame, scene: Scene, name: NodeId, body: CardBody, box: Bo
         paint_centred(frame, area if body.note else box, fit(body.value, box.width), body.style)
 
 
-def _large_letters(scene: Scene, text: str, box: Box) -> list[str]:
-    """Return the rows of a text in the large font, or no rows if they don't fit."""
+def _large_letters(scene: Scene, body: CardBody, box: Box) -> list[str]:
+    """Return the rows of a value in the large font, or no rows if they don't fit."""
     if not supports_half_blocks(scene):
         return []
-    letters = render_large_text(text, box.width, 2 * box.height) or []
+    letters = render_large_text(body.widest or body.value, box.width, 2 * box.height) or []
+    if body.widest:
+        letters = render_large_text(body.value, box.width, 2 * len(letters)) or []
     return letters if len(letters) <= box.height else []
 
 

@@ -5,6 +5,7 @@ simulation.
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from unittest.mock import ANY
 
 import pytest
@@ -17,7 +18,7 @@ from cluster.facts.observer import WatchSampled
 from cluster.observe.fold.fold import fold
 from cluster.observe.sources.http_keys import HttpKeyStore
 from cluster.observe.sources.simulated_keys import with_result
-from cluster.observe.view.key_operation import TYPED_VALUE_DETAIL, KeyOperation
+from cluster.observe.view.key_operation import TYPED_VALUE_DETAIL, KeyOperation, pending_operation
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.protocol.effects import Response
 from cluster.protocol.inputs import Request
@@ -26,8 +27,9 @@ from cluster.protocol.records.crdt import CounterAdd
 from cluster.protocol.records.typed_records import apply_crdt_update
 from cluster.protocol.records.versions import EMPTY, Sibling, Versions
 from cluster.sim.interactive.commands import Setup
-from cluster.sim.interactive.manual_requests import RequestResult
-from cluster.sim.interactive.session import WORKLOAD_START_US
+from cluster.sim.interactive.manual_requests import ManualRequest, RequestResult
+from cluster.sim.interactive.session import WORKLOAD_START_US, InteractiveSim
+from cluster.values.key_requests import parse_request
 from cluster.values.members import NodeId
 from tests.cluster.runtime.http_api.fake_node import FakeNode, window
 from tui.dashboard.simulated_source import SimSource
@@ -73,6 +75,37 @@ def test_simulated_write_reports_its_outcome(reported: str, outcome: str) -> Non
 def test_simulated_write_without_a_response_is_unknown_only_if_it_was_sent() -> None:
     outcomes = [with_result(PUT, RequestResult(1, None, sent)).outcome for sent in (True, False)]
     assert outcomes == ["unknown", "failed"]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "delete cat via n1 r=1 w=3",
+        "increment likes -5 via n1 w=1",
+        "insert box tea via n1",
+        "remove box tea via n1",
+        "lww cat A via n1",
+    ],
+)
+async def test_real_and_simulated_clients_send_the_same_requests(text: str) -> None:
+    request, real, simulated = parse_request(text), [], []
+    stored = ReadResponse(Versions(CONTEXT, (Sibling("n1.1f.1", 1, b"old", "", 1),)), (N1,), 1)
+
+    def answer(sent: Request, log: list[Request]) -> Response:
+        is_read = isinstance(sent, GetRequest)
+        log.append(sent if is_read else replace(sent, write_id=None))
+        return stored if is_read else WriteResponse("ok", (N1,), 1, CONTEXT, 1)
+
+    node = FakeNode()
+    node.answer = partial(answer, log=real)
+    async with window(node) as address:
+        view = ClusterView(nodes={N1: NodeView(N1, window=address)})
+        assert (await HttpKeyStore().perform(pending_operation(request, 0), view)).outcome == "ok"
+    simulation = InteractiveSim(Setup(1, 3, rooms=0, answers_per_s=0))
+    simulation.world.ask = lambda _node, sent, then: then(answer(sent, simulated))
+    simulation.requests.send(ManualRequest(1, request))
+    assert real == simulated
+    assert real[-1].trace
 
 
 @pytest.mark.slow
