@@ -8,7 +8,7 @@ from cluster.facts.node import OperationStarted
 from cluster.observe.details.key_copies import KeyCopies, key_copies
 from cluster.observe.details.key_writes import unquoted_text
 from cluster.observe.details.short_values import shortened
-from cluster.observe.stories.message_wording import KnownValues
+from cluster.observe.stories.message_wording import KnownValues, update_labels
 from cluster.observe.stories.sequence import (
     CLIENT,
     SequenceDiagram,
@@ -73,9 +73,12 @@ def playing_trace_and_rows_played(scene: Scene) -> tuple[CausalTrace | None, int
 
 def diagram_with_values(scene: Scene, trace: CausalTrace) -> SequenceDiagram:
     """Return the sequence diagram of a trace, whose arrows name the values that are known."""
-    written = _written_value(scene, trace) if operation_kind(trace) == "put" else ""
+    written = _written_value(scene, trace) if operation_kind(trace) in ("put", "update") else ""
     written = shortened(written, followed_copies(scene).values).translate(CONTROL_REPLACEMENTS)
-    return sequence_diagram_of(trace, scene.view, KnownValues(written, find_own_read(scene, trace)))
+    own = latest_own_request(scene, trace) if operation_kind(trace) == "update" else None
+    update = update_labels(own) if own is not None and own.row.updates else ()
+    values = KnownValues(written, find_own_read(scene, trace), update)
+    return sequence_diagram_of(trace, scene.view, values)
 
 
 def is_trace_of_key(trace: CausalTrace, key: str) -> bool:

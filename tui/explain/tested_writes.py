@@ -76,7 +76,7 @@ def _request_of(scene: Scene, copies: KeyCopies, write: KeyWrite) -> KeyOperatio
     if scene.operation is not None and _is_interrupted(scene, write):
         requests += (scene.operation,)  # The client might still be waiting for the stopped node.
     for own in reversed(requests):
-        if (own.verb, own.key, own.node) == ("put", copies.key, write.node):
+        if own.verb in ("put", "lww") and (own.key, own.node) == (copies.key, write.node):
             later = (
                 each for each in copies.writes if each.node == own.node and each.began >= own.at
             )

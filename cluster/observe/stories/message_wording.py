@@ -6,7 +6,9 @@ from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
 from cluster.facts.node import OperationFinished, Outcome
-from cluster.observe.view.key_operation import KeyOperation, truncate_label
+from cluster.observe.view.key_operation import KeyOperation, printable_text, truncate_label
+from cluster.values.key_names import escape_key
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 
 WriteOutcome = Literal["saved", "refused", "unknown", "pending"]
@@ -32,6 +34,8 @@ class KnownValues(NamedTuple):
     written: str = ""
     read: KeyOperation | None = None
     """The dashboard's own read that the trace shows, with the values that it returned."""
+    update: tuple[str, ...] = ()
+    """The labels of the dashboard's own update, such as "likes + 5". `written` is then its result."""
 
 
 NO_VALUES: Final = KnownValues()
@@ -40,6 +44,18 @@ NO_VALUES: Final = KnownValues()
 def with_value(verbs: Sequence[str], value: str) -> tuple[str, ...]:
     """Return labels such as "write tea", or none if the value is unknown."""
     return tuple(f"{verb} {value}" for verb in verbs if value)
+
+
+def update_labels(update: KeyRequest) -> tuple[str, ...]:
+    """Return the labels of a typed update, which name its amount or element, longest first."""
+    key = truncate_label(escape_key(update.key))
+    value = truncate_label(printable_text(update.value), _VALUE_COLUMNS[1]) or '""'
+    arrow = update.row.arrow
+    return (
+        f"{update.verb} {key} {value}",
+        arrow.format(key=key, value=value),
+        arrow.format(key="", value=value).replace(" ", "", 2),
+    )
 
 
 def result_labels(result: OperationFinished, read: KeyOperation | None = None) -> tuple[str, ...]:

@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.protocol import messages as m
-from cluster.protocol.records.crdt import type_name
-from cluster.protocol.records.merged_values import merged_value, reported_text
-from cluster.protocol.records.typed_records import decode_crdt_state
-from cluster.protocol.records.versions import Sibling, Versions, node_of_actor
+from cluster.protocol.records.crdt import CounterAdd, LwwSet, SetAdd, SetRemove, Update
+from cluster.protocol.records.merged_values import merged_value, readable_values
+from cluster.protocol.records.versions import Versions, node_of_actor
 from cluster.sim.stepping.steps import MessageKind
 from cluster.values.key_names import format_key, name_of_key
+from cluster.values.key_requests import RequestVerb
 from cluster.values.members import MemberState
 from cluster.values.replicas import TOMBSTONE
-from cluster.values.typed_text import subtotals_text, typed_text
+from cluster.values.typed_text import subtotals_text
 
 _KINDS: Final[dict[type, MessageKind]] = {
     m.Forward: "forward", m.Relay: "forward", m.Forwarded: "result", m.Relayed: "result",
@@ -38,22 +38,13 @@ def message_key(body: object) -> bytes:
 
 def display_values(versions: Versions) -> tuple[str, ...]:
     """Return the values of a key for display, one for each sibling."""
-    if (merged := merged_value(versions)) is not None:
-        return (format_key(typed_text(merged.kind, merged.value).encode()),)
-    return tuple(_sibling_text(each) for each in versions.siblings if each.value is not None)
+    return tuple(format_key(value) or '""' for value in readable_values(versions))
 
 
 def stored_values(versions: Versions) -> tuple[str, ...]:
     """Return the values of a key followed by its tombstone, which a read doesn't return."""
     has_tombstone = any(each.value is None for each in versions.siblings)
     return display_values(versions) + (TOMBSTONE,) * has_tombstone
-
-
-def _sibling_text(sibling: Sibling) -> str:
-    value = sibling.value or b""
-    if (state := decode_crdt_state(sibling)) is not None:
-        value = typed_text(type_name(state), reported_text(state)).encode()
-    return format_key(value) or '""'
 
 
 def format_subtotals(versions: Versions) -> str:
@@ -117,8 +108,8 @@ def summarize_message(body: object) -> str:
         case m.GetRequest(key) | m.DeleteRequest(key):
             verb = "get" if isinstance(body, m.GetRequest) else "delete"
             return f"{verb} {name_of_key(key).label}"
-        case m.UpdateRequest(key):
-            return f"update {name_of_key(key).label}"
+        case m.UpdateRequest(key, update):
+            return _update_label(name_of_key(key).label, update)
         case m.ReplicaRead():
             return name_of_key(body.key).label
         case m.ReplicaValue():
@@ -139,6 +130,22 @@ def summarize_message(body: object) -> str:
             return f"for {body.target}"
         case _:
             return ""
+
+
+def _update_label(key: str, update: Update) -> str:
+    verb: RequestVerb
+    match update:
+        case CounterAdd(value):
+            verb = "increment"
+        case SetAdd((value,)):
+            verb = "insert"
+        case SetRemove((value,)):
+            verb = "remove"
+        case LwwSet(value):
+            verb = "lww"
+        case _:
+            return f"update {key}"
+    return f"{verb} {key} {format_key(str(value).encode())}"
 
 
 def message_fields(body: object) -> tuple[tuple[str, str], ...]:

@@ -25,7 +25,16 @@ from typing import Final
 from cluster.observe.details.key_copies import KeyCopies
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
-from tui.explain.caption import clocks, corruption, faults, hot_key, masters, requests, values
+from tui.explain.caption import (
+    clocks,
+    corruption,
+    faults,
+    hot_key,
+    masters,
+    merges,
+    requests,
+    values,
+)
 from tui.explain.caption.drawn import DrawnOperation
 from tui.explain.caption.moment import Caption, Moment, observe_moment
 
@@ -49,7 +58,7 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     requests.delayed_write,
     requests.hinted,
     values.waiting_write,
-    values.mergeable_versions,
+    merges.concurrent_updates,
     values.conflict,
     values.unreachable_value,
     values.siblings,
@@ -59,6 +68,7 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     values.missing_copy,
     faults.suspected_node,
     corruption.other_record,
+    merges.replaced_typed_value,
     clocks.wrong_timestamp,
     faults.host_fault,
     faults.failing_disk,
@@ -73,6 +83,7 @@ _RULES: Final[tuple[Callable[[Moment], Caption | None], ...]] = (
     requests.forwarded,
     faults.joining_node,
     faults.lost_data,
+    merges.typed_value,
     masters.healthy,
 )
 

@@ -11,10 +11,10 @@ from cluster.values.replicas import SiblingJson
 from cluster.values.typed_text import subtotals_text
 from tui.explain.caption.clocks import stamp_of
 from tui.explain.caption.moment import Caption, Moment, caption, holders, stored_on
-from tui.explain.caption.values import CRDT_RULE
 from tui.explain.fork_picture import are_separated_by_split
 from tui.explain.meaning import Meaning
 
+CRDT_RULE: Final = "A value that merges itself is called a CRDT."
 _LWW: Final = "last-write-wins"
 _PENDING_MERGES: Final = {
     "counter": "This CRDT will add up each node's latest subtotal.",

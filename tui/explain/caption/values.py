@@ -33,7 +33,6 @@ from tui.explain.meaning import Meaning
 _NOTICEABLE_US: Final = 1_000_000
 _ABANDONED_US: Final = 10_000_000
 """The ages between which a write without a result is worth a caption."""
-CRDT_RULE: Final = "A value that merges itself is called a CRDT."
 HINTED_HANDOFF_RULE: Final = "Delivering it later is hinted handoff."
 CATCH_UP_RULE: Final = "The master sends each replica what it has missed."
 SPLIT_BRAIN_RULE: Final = "After a split brain, one master's writes are lost."
@@ -169,13 +168,6 @@ def waiting_write(moment: Moment) -> Caption | None:
     first = f"A new write waits at {write.node}, so its outcome is open."
     text = caption("outcome", "warn", (first, "The cards still show the earlier values."))
     return text.stating(Meaning("request", targets=(write.node,), code="put"))
-
-
-def mergeable_versions(moment: Moment) -> Caption | None:
-    if not any(copy.is_mergeable and copy.state != "current" for copy in moment.newest):
-        return None
-    first = f"{moment.key} has concurrent updates, which reads merge."
-    return caption("CRDT", "plain", (first, CRDT_RULE)).about("concurrent", holders(moment.newest))
 
 
 def conflict(moment: Moment) -> Caption | None:

@@ -12,7 +12,13 @@ from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.stories.message_wording import KnownValues
 from cluster.observe.stories.sequence import sequence_diagram_of
-from cluster.observe.stories.story import LATE_US, CausalTrace, build_trace, operation_result
+from cluster.observe.stories.story import (
+    LATE_US,
+    CausalTrace,
+    build_trace,
+    operation_kind,
+    operation_result,
+)
 from cluster.observe.stories.trace_index import TraceIndex
 from cluster.observe.view.episodes.model import KeyArrival, Report, WriteExample
 from cluster.observe.view.format import counted, singular_or_plural
@@ -24,8 +30,9 @@ from cluster.observe.wording.stage_text import needs_its_replicas
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from tui.explain.background import OTHER_CLIENTS
+from tui.explain.caption.merges import CRDT_RULE
 from tui.explain.caption.moment import Caption, caption
-from tui.explain.caption.values import CRDT_RULE, HINTED_HANDOFF_RULE
+from tui.explain.caption.values import HINTED_HANDOFF_RULE
 from tui.explain.meaning import Meaning
 from tui.explain.pictures.key_repairs import (
     MECHANISMS,
@@ -143,21 +150,23 @@ def _trace_of(example: WriteExample) -> CausalTrace | None:
 
 def _write_caption(writes: Sequence[ExampleTrace]) -> Caption:
     example, trace = writes[-1]
-    requests = [_request_meaning(each) for each, _ in writes[-2:]]
+    requests = [meaning for each in writes[-2:] for meaning in _request_meanings(each)]
+    values = _values(example)
+    # An update's client sends only a change, so it didn't write the resulting value.
+    is_update = any(operation_kind(each.trace) == "update" for each in writes[-2:])
+    actor, verb = ("An update", "left") if is_update else ("A client", "wrote")
     on_a_side = "A side keeps hints for the replicas that it can't reach."
     if len(writes) > 1:
-        first = f"A client wrote {_value(writes[-2][0])} on one side, and another wrote {_value(example)} on the other."
+        first = f"{actor} {verb} {_value(writes[-2][0])} on one side, and another {verb} {_value(example)} on the other."
         short = "Each side received its own write.", "A side keeps hints for unreachable replicas."
         return caption("hints", "warn", (first, on_a_side), short).stating(*requests)
     stored = [
-        Meaning(
-            "fallback", (step.fact.node,), about=step.fact.payload.target, values=requests[0].values
-        )
+        Meaning("fallback", (step.fact.node,), about=step.fact.payload.target, values=values)
         for step in trace.steps
         if isinstance(step.fact.payload, HintStored)
     ]
     if not stored:
-        first = f"A client wrote {_value(example)} on the side of {example.node}."
+        first = f"{actor} {verb} {_value(example)} on the side of {example.node}."
         return caption("hints", "warn", (first, on_a_side)).stating(*requests)
     holders = sorted_nodes(each.nodes[0] for each in stored)
     missed = f"{who(sorted_nodes(each.about for each in stored))} missed {_value(example)}"
@@ -166,7 +175,7 @@ def _write_caption(writes: Sequence[ExampleTrace]) -> Caption:
     if result is None or result.outcome != "ok":
         second = "The client wasn't told that the write is saved."
         return caption("hint", "warn", (first, second)).stating(*stored)
-    saved = Meaning("copy", result.replicas, values=requests[0].values)
+    saved = Meaning("copy", result.replicas, values=values)
     if result.primaries < len(result.replicas):
         return caption(
             "sloppy quorum",
@@ -179,9 +188,16 @@ def _write_caption(writes: Sequence[ExampleTrace]) -> Caption:
     return text.stating(*stored, saved)
 
 
-def _request_meaning(example: WriteExample) -> Meaning:
-    values = (example.value,) if example.value else ()
-    return Meaning("request", targets=(example.node,), values=values, code="put")
+def _request_meanings(write: ExampleTrace) -> list[Meaning]:
+    kind, values = operation_kind(write.trace), _values(write.example)
+    request = Meaning("request", targets=(write.example.node,), code=kind)
+    if kind == "update":
+        return [request, Meaning("stores", values=values)]
+    return [request._replace(values=values)]
+
+
+def _values(example: WriteExample) -> tuple[str, ...]:
+    return (example.value,) if example.value else ()
 
 
 def _value(example: WriteExample) -> str:
@@ -340,7 +356,7 @@ def _handoff_caption(first: str, short: str) -> Caption:
 def _followed_hint_caption(hint: KeyRepair) -> Caption:
     value, change = values_text(hint.values), hint.change
     short = f"{hint.source} delivered the hint {value} to {hint.target}."
-    if change is None or change.after != hint.values or not change.before:
+    if change is None or change.after != hint.values or change.before in ((), change.after):
         return _handoff_caption(short, short).stating(hint.meaning)
     first = f"{hint.source} delivered its hint, so {hint.target} now stores {value} instead of {values_text(change.before)}."
     return _handoff_caption(first, short).stating(hint.meaning, arrival_meaning(change))

@@ -133,6 +133,8 @@ def gossip_rows(reports: Sequence[Report], labels: Labels) -> list[Step]:
 
 
 def arrival_meaning(arrival: KeyArrival) -> Meaning:
+    if arrival.after == arrival.before:  # A merge can leave a typed value as it was.
+        return Meaning("stores", (arrival.node,), values=arrival.after)
     return Meaning("value changed", (arrival.node,), values=arrival.after, before=arrival.before)
 
 
@@ -142,6 +144,8 @@ def arrival_remark(arrival: KeyArrival, role: str = "good") -> Remark:
     before = " / ".join(arrival.before) or ("nothing" if arrival.was_empty else "old")
     unnamed = f"{len(arrival.after)} values" if len(arrival.after) > 1 else "new"
     labels = f"{before} → {after}", f"→ {after}", "/".join(arrival.after), unnamed, "new"
+    if arrival.after == arrival.before:
+        labels = f"still {after}", "same"
     return Remark(arrival.node, labels, role, True, arrival_meaning(arrival))
 
 

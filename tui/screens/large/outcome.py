@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from cluster.observe.details.key_writes import VersionId, unquoted_text, version_id_of
 from cluster.observe.details.short_values import shortened
 from cluster.observe.health.findings import cluster_state
 from cluster.observe.view.format import counted, joined
+from cluster.values.replicas import SiblingJson
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
@@ -17,7 +19,13 @@ from tui.screens.large.tiles import paint_centred, paint_tile, supports_half_blo
 
 OUTCOME_ROWS: Final = 4
 """Rows for the outcome in large letters, and for its reason."""
-_ROLES: Final = {"KEPT": "good", "LOST": "bad", "REFUSED": "warn", "UNKNOWN": "warn"}
+_ROLES: Final = {
+    "KEPT": "good",
+    "LOST": "bad",
+    "REFUSED": "warn",
+    "UNKNOWN": "warn",
+    "SIBLINGS": "warn",
+}
 
 
 class AnsweredWrite(NamedTuple):
@@ -28,6 +36,8 @@ class AnsweredWrite(NamedTuple):
     """The outcome in the node's response. Empty if the client has no response."""
     confirmation: str
     """The quoted words with which the client reports a successful write."""
+    version_id: VersionId | None = None
+    """The version that the write stored, which distinguishes it from a write of the same value."""
 
 
 class _Outcome(NamedTuple):
@@ -46,6 +56,8 @@ def paint_outcomes(frame: Frame, scene: Scene, writes: Sequence[AnsweredWrite], 
     """Draw the outcomes side by side. A surviving write mustn't suggest that all writes survived."""
     outcomes = [_outcome_of(scene, write) for write in writes]
     words = {outcome.word for outcome in outcomes}
+    if words == {"KEPT"} and len(writes) > 1 and len({write.value for write in writes}) == 1:
+        outcomes = [_equal_siblings(scene, writes)]
     has_data_loss = cluster_state(scene.view, scene.now) == "DATA LOSS"
     if has_data_loss and "KEPT" in words and "LOST" not in words:
         outcomes.append(_OTHER_LOSSES)
@@ -75,13 +87,32 @@ def _paint(frame: Frame, scene: Scene, outcome: _Outcome, box: Box) -> None:
     paint_tile(frame, band, [text], role, half_blocks=False)
 
 
+def _equal_siblings(scene: Scene, writes: Sequence[AnsweredWrite]) -> _Outcome:
+    """Describe concurrent writes of one value. If each was meant to add 1, an update is lost."""
+    value = shortened(writes[0].value, followed_copies(scene).values)
+    reason = f"each wrote {value} without seeing the other"
+    reasons = f"{len(writes)} writes were {writes[0].confirmation}, but {reason}", reason
+    return _Outcome("SIBLINGS", f"{len(writes)} SIBLINGS", reasons)
+
+
+def _is_version_of(write: AnsweredWrite, version: SiblingJson) -> bool:
+    is_same = write.version_id in (None, version_id_of(version))
+    return is_same and unquoted_text(version) == write.value
+
+
 def _outcome_of(scene: Scene, write: AnsweredWrite) -> _Outcome:
     """Compare a write's response with the stored values."""
     copies = followed_copies(scene)
-    holders = [copy.node for copy in copies.nodes.values() if write.value in copy.values]
+    value, holders = shortened(write.value, copies.values), []
+    for copy in copies.nodes.values():
+        if write.outcome == "ok" and any(_is_version_of(write, each) for each in copy.discarded):
+            reason = f"last-write-wins discarded {value}"
+            reasons = f"{write.confirmation}, but {reason}", reason, "discarded"
+            return _Outcome("LOST", f"{write.value} LOST", reasons)
+        if any(_is_version_of(write, each) for each in copy.versions):
+            holders.append(copy.node)
     if not holders and any(copy.state == "unknown" for copy in copies.nodes.values()):
         return _Outcome("UNKNOWN", f"{write.value} UNKNOWN", ["a node hasn't reported its value"])
-    value = shortened(write.value, copies.values)
     stored = [f"no node has your {value}"]
     if not write.outcome and any(copy.last_known for copy in copies.nodes.values()):
         stored = [f"no running node has your {value}"]  # The last poll can precede the last commit.

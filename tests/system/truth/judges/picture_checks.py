@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.config import MS, SECOND
 from cluster.observe.details.incident_stages import incident_stages
-from cluster.observe.details.key_copies import snapshot_copies
+from cluster.observe.details.key_copies import NodeCopy, snapshot_copies
 from cluster.observe.details.short_values import shortened
 from cluster.observe.stories.sequence import CLIENT
 from cluster.observe.view.episodes.link_faults import LinkEpisode
@@ -39,6 +39,7 @@ from tui.explain.followed import followed_copies
 from tui.explain.meaning import Meaning
 from tui.explain.pictured_story import PicturedStory, freed_disk_story, pictured_story
 from tui.explain.pictures import join_or_drain_picture, stage_picture
+from tui.explain.pictures.hints import follows_mergeable_value
 from tui.explain.pictures.model import StagePicture
 from tui.explain.write_steps import Link, Step, shorter_forms
 from tui.scene import Scene
@@ -59,6 +60,7 @@ _DISK_LABELS: Final = {"disk full": "full disk", "slow disk": "slow disk"}
 """The words on a card, and the state of the simulated disk that they claim."""
 _NODE: Final = re.compile(r"\bn\d+\b")
 _OFFSET: Final = re.compile(r"[+-]\d\w+")
+_SUBTOTAL: Final = re.compile(r"((?:- ?)?\d+) from (n\d+)")
 _NUMBER: Final = re.compile(r"(?<![\w,])\d+(?:,\d{3})*")
 
 
@@ -146,7 +148,7 @@ class PictureCheck:
         yield from self._wording_faults(caption, ())
 
     def _record_label_faults(self, scene: Scene) -> Iterator[str]:
-        """Compare the cards' labels of corrupt records and wrong timestamps with the disks."""
+        """Compare the cards' labels of corrupt records, wrong timestamps and merges with the disks."""
         copies = followed_copies(scene)
         judge = Judge(self.wiretap, scene.now - REPORT_US, scene.now)
         for name, copy in copies.nodes.items():
@@ -165,6 +167,7 @@ class PictureCheck:
             for offset in set(_OFFSET.findall(text)):
                 amount = parse_fault(f"clock {name} {offset}").amount
                 meanings.append(Meaning("wrong timestamp", count=amount, values=copy.values))
+            meanings += _merge_meanings(copy, card.notes)
             for meaning in meanings:
                 self.judged[f"card: {meaning.kind}"] += 1
                 if not RULES[meaning.kind](judge, meaning):
@@ -269,7 +272,7 @@ class PictureCheck:
         marks = list(marks_of([*filter(None, [picture.lost_hint]), *picture.steps]))
         marks += [each for each in marks_of(picture.brief_steps) if each not in marks]
         yield from self.mark_faults(marks, judge, subjects)
-        yield from _unrelated_changes(picture)
+        yield from _unrelated_changes(picture, is_typed=follows_mergeable_value(self.run.view))
         if picture.figure is not None:
             # A figure belongs to the cards, which state their own time.
             until = max(judge.until, picture.snapshot.at) if picture.snapshot else judge.until
@@ -397,7 +400,17 @@ class PictureCheck:
                     yield f"false card of {name}: {copy.values}"
 
 
-def _unrelated_changes(picture: StagePicture) -> Iterator[str]:
+def _merge_meanings(copy: NodeCopy, notes: Sequence[str]) -> Iterator[Meaning]:
+    """Yield what a card's notes state about a counter or a last-write-wins register."""
+    for note in notes:
+        for amount, writer in _SUBTOTAL.findall(note):
+            count = int(amount.replace(" ", ""))
+            yield Meaning("subtotal", (copy.node,), about=writer, count=count)
+    if copy.kind == "lww" and not copy.dropped and notes[0].startswith("lost "):
+        yield Meaning("lost merge", (copy.node,), values=(notes[0].removeprefix("lost "),))
+
+
+def _unrelated_changes(picture: StagePicture, *, is_typed: bool) -> Iterator[str]:
     """Yield a fault for each arrow whose badge shows a value that the arrow didn't carry."""
     for step in (*picture.steps, *picture.brief_steps):
         change = step.remark.meaning if step.remark is not None else None

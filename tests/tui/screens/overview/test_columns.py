@@ -243,7 +243,7 @@ def test_concurrent_versions_of_a_set_are_not_called_siblings() -> None:
     copies = {name: as_set(copy) for name, copy in scene.view.followed.copies.items()}
     view = replace(scene.view, followed=replace(scene.view.followed, copies=copies, writes=()))
     frame = paint(replace(scene, view=view), 200, 55)
-    assert cards(frame)["n1"][2] == "merged"
+    assert cards(frame)["n1"][2] == "unmerged"
     assert "a, b / a, b" in cards(frame)["n1"][1]
     assert "CRDT" in messages(frame)
 
