@@ -364,6 +364,7 @@ class PictureCheck:
     def _unstated_values(self, text: str) -> list[str]:
         """Return the values in a text. A long value is recognized by its last word."""
         endings = {value.split()[-1] for value in self.wiretap.values}
+        endings = {word for word in endings if not word.isdigit()}  # Numbers have their own check.
         return [word for word in re.findall(r"\w+", text) if word in endings]
 
     def _omitted_probes(self, picture: StagePicture, judge: Judge) -> Iterator[str]:
@@ -416,5 +417,7 @@ def _unrelated_changes(picture: StagePicture, *, is_typed: bool) -> Iterator[str
         change = step.remark.meaning if step.remark is not None else None
         if change is None or change.kind != "value changed" or step.meaning is None:
             continue
+        if is_typed and change.before:
+            continue  # The badge has the merge of the arrow's value with the earlier one.
         if step.meaning.values and set(step.meaning.values).isdisjoint(change.values):
             yield f"the arrow {step.labels[0]!r} has the badge {step.remark.labels[0]!r}"
