@@ -43,14 +43,23 @@ class NodeBadge(NamedTuple):
 
 
 ValueKind = Literal[
-    "current", "concurrent", "siblings", "hint", "unconfirmed", "outdated", "missing", "none"
+    "current",
+    "concurrent",
+    "siblings",
+    "hint",
+    "unconfirmed",
+    "outdated",
+    "missing",
+    "none",
+    "tombstone",
+    "purged",
 ]
 """How a node's copy of the followed key compares with the other copies.
 
 "current" is the newest value, and "concurrent" is a value that conflicts with it. "siblings" are
 several conflicting values on one node. A "hint" is kept for another node. No client was told that an
 "unconfirmed" value is saved. "missing" means that a replica lacks the key, and "none" that the node
-has no copy and needs none.
+has no copy and needs none. A "tombstone" is the newest version of a deleted key, until it is "purged".
 """
 
 
@@ -78,6 +87,8 @@ _VALUE_STYLES: Final[dict[ValueKind, CellStyle]] = {
     "outdated": CellStyle("muted", _BODY, mark="strike"),
     "missing": CellStyle("bad", _BODY, bold=True),
     "none": CellStyle("muted", _BODY),
+    "tombstone": CellStyle("badge", "muted", bold=True),
+    "purged": CellStyle("muted", _BODY, mark="strike"),
 }
 
 
@@ -148,7 +159,7 @@ def _one_row_tag(node: NodeBox) -> NodeBadge | None:
         return node.tags[0] if node.tags else None
     if node.stored.kind == "hint":
         return NodeBadge(HINT_MARK, (), "warn")
-    if node.stored.kind in ("current", "concurrent", "siblings"):
+    if node.stored.kind in ("current", "concurrent", "siblings", "tombstone"):
         return NodeBadge(KEY_MARK, (), _VALUE_STYLES[node.stored.kind].bg)
     return None
 
@@ -212,6 +223,8 @@ def _value_text(stored: StoredValue, width: int, *, shows_role: bool) -> str:
     """Return the value in `width` columns. If `shows_role` is set, a mark gives the copy's role."""
     values = [value.translate(CONTROL_REPLACEMENTS) for value in stored.values]
     if not values:
+        if stored.kind == "purged":  # Without its note, the placeholder would look like a value.
+            return first_fitting([stored.placeholder * (not shows_role), *stored.notes], width)
         return first_fitting([stored.placeholder, "none"], width)
     text = values[0]
     if len(values) > 1:

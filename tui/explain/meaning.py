@@ -56,6 +56,8 @@ MarkKind = Literal[
     "subtotal",  # The node's copy of the followed counter has `count` from the node `about`.
     "lost merge",  # Last-write-wins discards `values` on the node. `code` is "saved" if that write was.
     "had type",  # The followed key has had a typed value of the kind `code`.
+    "purged",  # The nodes have removed the followed key's tombstone, and no disk has an older value.
+    "grace period",  # A tombstone stays for at least `count` seconds.
     "value changed",  # The node's copy of the followed key changed from `before` to `values`.
     "corrupt",  # The nodes' records of the key `code` are corrupt.
     "record repaired",  # The node's corrupt record of the key `code` was replaced, by `about` if that is stated.

@@ -21,6 +21,7 @@ from cluster.observe.details.key_writes import (
     VersionId,
     key_writes,
     record_values,
+    shown_versions,
     unquoted_text,
     version_id_of,
 )
@@ -31,7 +32,13 @@ from cluster.observe.state.nodes.node_states import node_states, state_predicate
 from cluster.observe.state.system import has_left
 from cluster.observe.view.damaged_records import DamagedRecord
 from cluster.observe.view.episodes.model import ClusterSnapshot
-from cluster.observe.view.followed_key import FollowedKey, ObservedCopy, includes
+from cluster.observe.view.followed_key import (
+    FollowedKey,
+    ObservedCopy,
+    has_only_tombstones,
+    has_value,
+    includes,
+)
 from cluster.observe.view.format import StatusLine, Tone, joined, singular_or_plural
 from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
@@ -40,7 +47,14 @@ from cluster.values.fault_amounts import describe_amount
 from cluster.values.faults import FAULTS
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
-from cluster.values.replicas import Arrival, Context, MergedValue, ReplicaJson, SiblingJson
+from cluster.values.replicas import (
+    TOMBSTONE,
+    Arrival,
+    Context,
+    MergedValue,
+    ReplicaJson,
+    SiblingJson,
+)
 from cluster.values.typed_text import subtotals_text
 
 CopyState = Literal[
@@ -52,6 +66,7 @@ CopyState = Literal[
     "missing",
     "wiped",
     "corrupt",
+    "purged",
     "none",
     "unknown",
 ]
@@ -65,6 +80,7 @@ CopyState = Literal[
 - `missing`: nothing, although the node is a replica and the key has been written.
 - `wiped`: nothing, because the node's disk was erased.
 - `corrupt`: a record whose checksum is wrong, and which reads as absent.
+- `purged`: nothing, because the replica has removed the key's tombstone.
 - `none`: nothing, as expected.
 - `unknown`: the node has not responded since the key was chosen, or is alive but can't be read.
 """
@@ -80,6 +96,7 @@ _STATE_LABELS: Final[dict[CopyState, tuple[str, Tone]]] = {
     "missing": ("no value", "bad"),
     "outdated": ("outdated", "bad"),
     "leftover": (_TEMPORARY, "muted"),
+    "purged": ("purged", "good"),
 }
 
 
@@ -291,6 +308,9 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
     for name in situation.silent:  # Such a node can still receive writes from its peers.
         if has_response and not observed[name].responds:
             observed[name] = _NO_RESPONSE
+    for name, copy in observed.items():  # A purge proves that no disk has a value any more.
+        if followed.purged_at and copy.held is not None and has_value(copy.held):
+            observed[name] = _NO_RESPONSE
     newest = _newest_histories([copy.history for copy in observed.values() if copy.history])
     writes = key_writes(followed)
     saved = {write.version_id for write in writes if write.outcome == "saved"}
@@ -313,6 +333,8 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
         )
         if is_last_saved:
             state = _state_of_newest(held)
+        elif state == "none" and copy.is_emptied and followed.purged_at:
+            state = "purged"
         elif state == "outdated" and responds and not is_replica and not held.hints_for:
             state = "leftover"
         node_copy = NodeCopy(
@@ -322,7 +344,7 @@ def _compare_copies(followed: FollowedKey, situation: _Situation) -> KeyCopies:
             context=held.context,
             is_replica=is_replica,
             hints_for=tuple(map(NodeId, held.hints_for)),
-            is_deleted=bool(held.siblings) and all(s.kind == "deleted" for s in held.siblings),
+            is_deleted=has_only_tombstones(held),
             is_mergeable=is_mergeable(held),
             last_known=not responds and not copy.wiped and name not in situation.departed,
             caught_up=has_arrived and copy.dropped is None,
@@ -418,7 +440,7 @@ def _values_among(
 ) -> tuple[str, ...]:
     """Return the values of some versions. A merged value `needs` all or any of its siblings."""
     if held.merged is None:
-        among = (each for each in held.siblings if version_id_of(each) in versions)
+        among = (each for each in shown_versions(held) if version_id_of(each) in versions)
         return tuple(map(unquoted_text, among))
     parts = [each for each in held.siblings if each not in _discarded_versions(held)]
     return record_values(held) if needs(version_id_of(each) in versions for each in parts) else ()
@@ -476,17 +498,19 @@ def _caption(situation: _Situation, copies: list[NodeCopy], *, was_stored: bool)
     """Describe the most notable thing about the copies in one or two short sentences."""
     key = shortened(escape_key(situation.key))
     holders = [copy for copy in copies if copy.is_newest]
+    if any(copy.state == "purged" for copy in copies):
+        first = f"The tombstone of {key} was purged."
+        return StatusLine(f"{first} No disk had an older value.", "good", "Tombstone purged.")
     if not holders:
         return _caption_without_value(key, copies, was_stored=was_stored)
     if doubtful := [copy for copy in holders if copy.is_unconfirmed]:
         value = value_phrase(doubtful[0])
         text = f"{key} = {value} is unconfirmed: no client was told that it is saved."
         return StatusLine(text, "warn", f"{value} is unconfirmed.")
+    if all(copy.is_deleted for copy in holders):
+        return _deleted_caption(key, copies, holders)
     if holders[0].state == "conflicting":
         return _conflict_caption(key, holders)
-    if holders[0].is_deleted:
-        text = f"{key} is deleted. The tombstone is on {joined(_names(holders))}."
-        return StatusLine(text, "plain", f"{key} is deleted.")
     return _value_caption(situation, key, copies, holders)
 
 
@@ -505,6 +529,8 @@ def _value_caption(
         return StatusLine(text, "bad", f"Only {names} {verb} {value}.")
     if holders[0].state == "siblings" and not holders[0].is_mergeable:
         text = f"Concurrent writes left siblings: {write}."
+        if TOMBSTONE in holders[0].values:
+            text = f"The delete never saw {live_value_phrase(holders[0])}, so {key} still exists."
         return StatusLine(text, "warn", f"Siblings: {value}.")
     if overwritten := [copy for copy in holders if copy.dropped]:
         lost = shortened(overwritten[0].dropped[0], overwritten[0].known_values)
@@ -567,6 +593,21 @@ def _caption_without_value(key: str, copies: list[NodeCopy], *, was_stored: bool
     return StatusLine(f"No node stores {key}.", "muted")
 
 
+def _deleted_caption(key: str, copies: list[NodeCopy], holders: list[NodeCopy]) -> StatusLine:
+    if old := copies_with_deleted_value(copies):
+        have = singular_or_plural(old, "has", "have")
+        first = f"{joined(_names(old))} still {have} {live_value_phrase(old[0])}"
+        return StatusLine(f"{first}, so the tombstone of {key} must stay.", "warn", f"{first}.")
+    text = f"{key} is deleted. The tombstone is on {joined(_names(holders))}."
+    return StatusLine(text, "plain", f"{key} is deleted.")
+
+
+def copies_with_deleted_value(copies: list[NodeCopy]) -> list[NodeCopy]:
+    """Return the copies of a deleted key that have missed the delete, and have the same values."""
+    old = [each for each in copies if each.values and not each.is_newest and not each.is_deleted]
+    return [each for each in old if each.values == old[0].values]
+
+
 def _conflict_caption(key: str, holders: list[NodeCopy]) -> StatusLine:
     branches = {copy.branch: value_phrase(copy) for copy in holders}
     values = " or ".join(branches.values())
@@ -600,6 +641,12 @@ def _lag_caption(
 
 def value_phrase(copy: NodeCopy) -> str:
     return " and ".join(shortened(value, copy.known_values) for value in copy.values)
+
+
+def live_value_phrase(copy: NodeCopy) -> str:
+    """Return the values of a copy that a read returns, which omits tombstones."""
+    values = tuple(value for value in copy.values if value != TOMBSTONE)
+    return value_phrase(replace(copy, values=values))
 
 
 def _names(copies: list[NodeCopy]) -> list[NodeId]:

@@ -12,10 +12,10 @@ from cluster.config import SECOND, TimeUs
 from cluster.facts.node import OperationFinished
 from cluster.observe.details.key_detail import value_text
 from cluster.observe.stories.message_wording import WRITE_OUTCOMES, WriteOutcome
-from cluster.observe.view.followed_key import FollowedKey, TracedWrite
+from cluster.observe.view.followed_key import FollowedKey, TracedWrite, has_only_tombstones
 from cluster.observe.view.key_operation import printable_text
 from cluster.values.members import NodeId
-from cluster.values.replicas import ReplicaJson, SiblingJson
+from cluster.values.replicas import TOMBSTONE, ReplicaJson, SiblingJson
 from cluster.values.typed_text import typed_text
 
 VersionId = tuple[TimeUs, int]
@@ -45,11 +45,24 @@ def version_id_of(version: SiblingJson) -> VersionId:
 def unquoted_text(version: SiblingJson) -> str:
     """Return a version's value as printable text."""
     match version.kind:
+        case "deleted":
+            return TOMBSTONE
         case "counter" | "set" | "map" | "register" | "lww" if version.value:
             text = printable_text(typed_text(version.kind, version.value))
         case _:
             text = value_text(version, quote="") or '""'
-    return text if text.isprintable() else f"{version.size} bytes"
+    return _unlike_tombstone(text) if text.isprintable() else f"{version.size} bytes"
+
+
+def _unlike_tombstone(text: str) -> str:
+    return f'"{text}"' if text == TOMBSTONE else text
+
+
+def shown_versions(held: ReplicaJson) -> tuple[SiblingJson, ...]:
+    """Return the siblings of a record. Concurrent deletes don't conflict, so one stands for all."""
+    if has_only_tombstones(held):
+        return (max(held.siblings, key=version_id_of),)
+    return held.siblings
 
 
 def record_values(held: ReplicaJson | None) -> tuple[str, ...]:
@@ -57,8 +70,8 @@ def record_values(held: ReplicaJson | None) -> tuple[str, ...]:
     if held is None:
         return ()
     if held.merged is not None:
-        return (printable_text(typed_text(held.merged.kind, held.merged.value)),)
-    return tuple(map(unquoted_text, held.siblings))
+        return (_unlike_tombstone(printable_text(typed_text(held.merged.kind, held.merged.value))),)
+    return tuple(map(unquoted_text, shown_versions(held)))
 
 
 def key_writes(followed: FollowedKey) -> tuple[KeyWrite, ...]:

@@ -17,6 +17,8 @@ from cluster.observe.view.followed_key import (
     FollowedKey,
     ObservedCopy,
     TracedWrite,
+    has_only_tombstones,
+    has_value,
     includes,
     key_switch_text,
     lacks_write,
@@ -70,7 +72,7 @@ def start_read(followed: FollowedKey, fact: Fact, started: OperationStarted) -> 
 
 def start_write(followed: FollowedKey, fact: Fact, started: OperationStarted) -> FollowedKey:
     """Return the state after a node received a request. Only a client's write of the key counts."""
-    if started.kind not in ("put", "update") or fact.causes or not followed.key:
+    if started.kind == "get" or fact.causes or not followed.key:
         return followed
     if not is_about_key(started, followed.key):
         return followed
@@ -112,17 +114,51 @@ def apply_copy(
         copies[name] = ObservedCopy(held, at, caught_up_at=caught_up_at, history=held.context)
         if held.context and has_master:
             _remember_earlier_writes(copies, name, old)
-    was_stored, versions = followed.was_stored, followed.versions
-    if held is not None and held.siblings:
-        versions += tuple(sibling for sibling in held.siblings if sibling not in versions)
-        # The nodes remove a tombstone after a while, which is not a loss.
-        was_stored = any(sibling.kind != "deleted" for sibling in held.siblings)
-    followed = replace(
-        followed, copies=copies, was_stored=was_stored, versions=versions[-WRITES_MAX:]
-    )
-    if held is None or architecture != "masterless":
+    followed = replace(followed, copies=copies)
+    if held is None:
         return followed
-    return track_fork(followed, at, held)
+    followed = (
+        _note_versions(followed, held) if held.siblings else _note_removal(followed, at, name, old)
+    )
+    return track_fork(followed, at, held) if architecture == "masterless" else followed
+
+
+def _note_versions(followed: FollowedKey, held: ReplicaJson) -> FollowedKey:
+    """Return the state after a node was seen with `held`, which `followed.copies` already has."""
+    new = tuple(sibling for sibling in held.siblings if sibling not in followed.versions)
+    copies = followed.copies.values()
+    # A value that a tombstone has replaced isn't lost when the nodes purge that tombstone.
+    deleted = [each.history for each in copies if each.held and has_only_tombstones(each.held)]
+    was_stored = any(
+        each.held is not None
+        and has_value(each.held)
+        and not any(includes(history, each.history) for history in deleted)
+        for each in copies
+    )
+    return replace(
+        followed,
+        was_stored=was_stored,
+        versions=(*followed.versions, *new)[-WRITES_MAX:],
+        purged_at=0 if new or has_value(held) else followed.purged_at,
+    )
+
+
+def _note_removal(followed: FollowedKey, at: int, name: NodeId, old: ObservedCopy) -> FollowedKey:
+    """Return the state after a node was seen without a record. `old` is its previous observation.
+
+    A running replica removes a tombstone only when every member has confirmed it. A node that
+    didn't respond in between might instead have lost its disk.
+    """
+    copy = followed.copies[name]
+    if old.held is None or copy.held is None or not old.held.siblings or copy.held.corrupt:
+        return followed
+    if not copy.held.owner:
+        return followed
+    copies = {**followed.copies, name: replace(copy, is_emptied=True)}
+    purged_at = followed.purged_at
+    if has_only_tombstones(old.held) and old.responds and not followed.was_stored:
+        purged_at = purged_at or at
+    return replace(followed, copies=copies, purged_at=purged_at)
 
 
 def _remember_earlier_writes(

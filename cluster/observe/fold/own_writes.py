@@ -4,6 +4,8 @@ A write is recognized by its version, never by its value. A loss needs evidence 
 audit has read the disk, or the disk was erased, or its node stopped before the write began. A message
 can still be on its way to a disk, so a second audit has to confirm the result. If the version appears
 again after all, the write is no longer lost.
+
+The nodes purge a tombstone, so a delete is lost only if a disk also has a value that it had removed.
 """
 
 from __future__ import annotations
@@ -15,14 +17,14 @@ from msgspec.structs import replace
 
 from cluster.client.demo_key.writer import is_own_value
 from cluster.client.demo_key.written_keys import KEYS_MAX
-from cluster.config import MS, ArchitectureName
+from cluster.config import MS, ORDERED_ARCHITECTURES, ArchitectureName
 from cluster.facts.observer import DisksAudited
 from cluster.observe.details.key_writes import key_writes, version_id_of
 from cluster.observe.view.followed_key import FollowedKey, includes
 from cluster.observe.view.model import NodeView
 from cluster.observe.view.own_writes import OwnWrite
 from cluster.values.members import NodeId
-from cluster.values.replicas import ReplicaJson
+from cluster.values.replicas import Context, ReplicaJson, SiblingJson
 
 WRITES_MAX: Final = 256
 """Number of the user's latest writes that are remembered."""
@@ -46,10 +48,22 @@ def add_acknowledged(writes: OwnWrites, followed: FollowedKey) -> OwnWrites:
             assert write.result is not None
             version = replace(versions[write.version_id], value="", room=None)
             holders = frozenset(write.result.replicas)
-            added.append(OwnWrite(followed.key, write.began, version, holders))
+            removes = _removed_versions(followed, version) if version.kind == "deleted" else {}
+            added.append(OwnWrite(followed.key, write.began, version, holders, removes=removes))
     if not added:
         return writes
     return _still_audited(sorted((*writes, *added), key=lambda each: each.began))
+
+
+def _removed_versions(followed: FollowedKey, tombstone: SiblingJson) -> Context:
+    """Return the version vector of a record that has a tombstone, without the concurrent values."""
+    for record in (copy.held for copy in followed.copies.values() if copy.held is not None):
+        if version_id_of(tombstone) in map(version_id_of, record.siblings):
+            removed = dict(record.context)
+            for value in (each for each in record.siblings if each.kind != "deleted"):
+                removed[value.actor] = min(removed.get(value.actor, 0), value.counter - 1)
+            return {actor: counter for actor, counter in removed.items() if counter}
+    return {}
 
 
 def _still_audited(writes: list[OwnWrite]) -> OwnWrites:
@@ -100,7 +114,24 @@ def _without_holder(write: OwnWrite, name: NodeId) -> OwnWrite:
     if name not in write.holders:
         return write
     holders = write.holders - {name}
-    return replace(write, holders=holders, fate="stored" if holders else "missing")
+    if holders:
+        return replace(write, holders=holders, fate="stored")
+    return replace(write, holders=holders, fate="purged" if write.is_delete else "missing")
+
+
+def _is_undone(delete: OwnWrite, audit: DisksAudited, architecture: ArchitectureName) -> bool:
+    """Return whether a disk has a value that a delete had removed.
+
+    A master's delete removes every earlier value. Otherwise, it spares the values that it hasn't
+    seen. A write after the purge can reuse a removed version's counter, but it has a later time.
+    """
+    for version in (each for record in audit.stored for each in record.siblings):
+        if version.kind == "deleted" or version.written_at >= delete.version.written_at:
+            continue
+        was_seen = includes(delete.removes, {version.actor: version.counter})
+        if was_seen or architecture in ORDERED_ARCHITECTURES:
+            return True
+    return False
 
 
 def apply_erased_disk(writes: OwnWrites, name: NodeId) -> OwnWrites:
@@ -128,6 +159,10 @@ def apply_disk_audit(
     def judged(write: OwnWrite) -> OwnWrite:
         for name in write.holders & empty:
             write = _without_holder(write, name)
+        if write.is_delete and write.fate in ("purged", "missing"):
+            if not _is_undone(write, audit, architecture):
+                return replace(write, fate="purged", absent_since=0)
+            write = replace(write, fate="missing")
         if write.fate != "missing":
             return write
         if not all(_has_stopped_before(node, write.began) for node in unread):

@@ -36,6 +36,8 @@ class ObservedCopy(Struct, frozen=True, gc=False):
     """The node's previous record, if a master replaced it with one that doesn't descend from it."""
     stayed_outdated: bool = False
     """Whether the node was seen with these versions again, after another node had a further one."""
+    is_emptied: bool = False
+    """Whether the node has removed its record while it was a replica."""
 
 
 class TracedWrite(Struct, frozen=True, gc=False):
@@ -140,7 +142,7 @@ class FollowedKey(Struct, frozen=True, gc=False):
     replaces: str = ""
     """The earlier key, if the demo switched because a fault missed all replicas of that key."""
     was_stored: bool = False
-    """Whether a node has been seen with a value, and no node with a tombstone since."""
+    """Whether a value was among the newest versions when a node was last seen with a version."""
     written_at: int = 0
     """The start of the latest traced write of the key, or 0 if there was none."""
     writes: tuple[TracedWrite, ...] = ()
@@ -156,6 +158,10 @@ class FollowedKey(Struct, frozen=True, gc=False):
     """The corrections that have been applied to every `written_at` of these versions."""
     read_at: int = 0
     """The start of the latest traced read of the key, or 0 if there was none."""
+    purged_at: int = 0
+    """The time at which a replica was first seen to have removed the tombstone. It is 0 again once
+    a node has a value or a new tombstone.
+    """
 
 
 def includes(history: Context, other: Context) -> bool:
@@ -163,13 +169,20 @@ def includes(history: Context, other: Context) -> bool:
     return all(history.get(actor, 0) >= count for actor, count in other.items())
 
 
+def has_value(record: ReplicaJson) -> bool:
+    return any(sibling.kind != "deleted" for sibling in record.siblings)
+
+
+def has_only_tombstones(record: ReplicaJson) -> bool:
+    return bool(record.siblings) and not has_value(record)
+
+
 def lacks_write(record: ReplicaJson, others: Iterable[ReplicaJson]) -> bool:
     """Return whether another record has a write that this one lacks. The nodes remove a tombstone
     one after another, so an empty record lacks nothing that has been deleted.
     """
     for other in others:
-        has_value = any(sibling.kind != "deleted" for sibling in other.siblings)
-        if (has_value or record.siblings) and not includes(record.context, other.context):
+        if (has_value(other) or record.siblings) and not includes(record.context, other.context):
             return True
     return False
 

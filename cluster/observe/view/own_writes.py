@@ -7,15 +7,16 @@ from typing import Literal
 from msgspec import Struct
 
 from cluster.values.members import NodeId
-from cluster.values.replicas import SiblingJson
+from cluster.values.replicas import Context, SiblingJson
 
-WriteFate = Literal["stored", "replaced", "missing", "lost"]
+WriteFate = Literal["stored", "replaced", "purged", "missing", "lost"]
 """What has become of an acknowledged write.
 
 - `stored`: a disk had the write when it was last read. Its node can be stopped or unreachable.
 - `replaced`: a later write or a delete has replaced the write on purpose.
+- `purged`: no disk is known to have the tombstone of a delete, or a value that the delete removed.
 - `missing`: no disk is known to have the write, but the loss isn't proven.
-- `lost`: no disk has the write, or anything that replaced it.
+- `lost`: no disk has the write, or anything that replaced it. After a delete, a removed value is back.
 """
 
 
@@ -37,6 +38,12 @@ class OwnWrite(Struct, frozen=True, gc=False):
     """Whether last-write-wins has preferred a concurrent write. That is the rule of the key's type,
     so it is no loss of the cluster.
     """
+    removes: Context = {}
+    """The versions that a delete has removed, as a version vector."""
+
+    @property
+    def is_delete(self) -> bool:
+        return self.version.kind == "deleted"
 
 
 def unrepaired_losses(writes: tuple[OwnWrite, ...]) -> tuple[OwnWrite, ...]:

@@ -117,7 +117,7 @@ def test_deletion_or_duplicate_that_reads_omit_gives_way(value: str | None) -> N
 
 @pytest.mark.slow
 def test_deletion_can_resolve_the_conflict() -> None:
-    assert judged_values(divided().run("heal", 4).write("n3", None))[-1] == "deleted"
+    assert judged_values(divided().run("heal", 4).write("n3", None))[-1] == "tombstone"
 
 
 @pytest.mark.slow

@@ -37,9 +37,15 @@ NODES = ("n1", "n2", "n3", "n4", "n5")
 class User:
     """Writes with W=1 and injects faults. Each value has its own length, which identifies it."""
 
-    def __init__(self, seed: int = 1, architecture: str = "masterless") -> None:
+    def __init__(self, seed: int = 1, architecture: str = "masterless", **options: str) -> None:
         setup = Setup(
-            seed=seed, nodes=5, rooms=0, answers_per_s=0, partitions=8, architecture=architecture
+            seed=seed,
+            nodes=5,
+            rooms=0,
+            answers_per_s=0,
+            partitions=8,
+            architecture=architecture,
+            **options,
         )
         self.simulation = InteractiveSim(setup)
         self.world = self.simulation.world
@@ -76,6 +82,11 @@ class User:
     def get(self, key: str, node: str) -> KeyOperation:
         return self._perform(KeyOperation("get", key, node=NodeId(node), at=self.world.now))
 
+    def send_delete(self, key: str, node: str) -> None:
+        delete = KeyOperation("delete", key, node=NodeId(node), at=self.world.now)
+        assert self._perform(delete).outcome == "ok"
+        self.play(1)
+
     def _perform(self, operation: KeyOperation) -> KeyOperation:
         view = self.view
         self.simulation.copies.follow(operation.key)
@@ -111,6 +122,10 @@ class User:
     def lost(self) -> set[tuple[str, str]]:
         writes = self.view.clients.own_writes
         return {(each.key, "v" * each.version.size) for each in writes if each.fate == "lost"}
+
+    @property
+    def fates(self) -> list[str]:
+        return [write.fate for write in self.view.clients.own_writes]
 
     @property
     def has_alarm(self) -> bool:
@@ -203,6 +218,68 @@ def test_only_the_latest_keys_are_audited_and_counted() -> None:
     user.play(2)
     assert len({audit.key for audit in user.audits}) == KEYS_MAX
     assert user.check == ("yes", f"0 of {KEYS_MAX} lost")
+
+
+def delete_without_n3() -> User:
+    """Return a user whose delete of `cat` is on n1, n4 and the fallback n2. n3 is down with "v"."""
+    user = User(profile="lesson")
+    user.put("cat", "n4")
+    user.play(1, "kill n3", 3)
+    user.send_delete("cat", "n4")
+    assert user.disks_with("cat", "tombstone") == ["n1", "n2", "n4"]
+    return user
+
+
+@pytest.mark.slow
+def test_purged_tombstone_and_the_value_of_a_dead_replica_are_no_loss() -> None:
+    user = delete_without_n3()
+    user.play(6)
+    assert user.fates == ["replaced", "stored"]
+    user.play("start n3")
+    for _ in range(30):
+        user.wait(200 * MS)
+        assert user.fates[-1] in ("stored", "purged")
+    assert (user.fates[-1], user.disks_with("cat", "tombstone")) == ("purged", [])
+    assert user.check == ("yes", "0 of 2 lost")
+    user.put("cat", "n4")
+    user.play(3)
+    assert user.check == ("yes", "0 of 3 lost")
+
+
+@pytest.mark.slow
+def test_revived_value_is_a_loss_until_the_user_deletes_it_again() -> None:
+    user = delete_without_n3()
+    user.play("wipe n1", "wipe n2", "wipe n4")
+    user.play("start n1", "start n2", "start n4", "start n3", 6)
+    assert user.get("cat", "n3").values == ("v",)
+    assert user.fates == ["replaced", "lost"]
+    text = "\n".join(paint_screen("overview", user.scene, 80, 24).lines())
+    assert "DATA LOSS" in text
+    assert "Your delete of cat is lost" in text
+    user.send_delete("cat", "n3")
+    assert not user.has_alarm
+
+
+@pytest.mark.slow
+def test_concurrent_write_is_no_revived_value_even_without_the_tombstone() -> None:
+    user = User(profile="lesson")
+    user.put("cat", "n4")
+    user.play(1, "split n1,n2", 12)
+    user.put("cat", "n4")
+    user.send_delete("cat", "n1")
+    user.play("wipe n1", "wipe n2", "heal", "start n1", "start n2", 6)
+    assert user.fates == ["replaced", "stored", "purged"]
+
+
+@pytest.mark.slow
+def test_delete_that_a_former_master_discards_is_lost() -> None:
+    user = User(architecture="failover")
+    user.put("cat", "n1")
+    user.play(1, "split n1,n2", 10)
+    user.send_delete("cat", "n3")
+    user.play("heal", 8)
+    assert len(user.disks_with("cat", "v")) == len(NODES)
+    assert user.fates[-1] == "lost"
 
 
 def was_read_for_a_change(user: User, key: str, value: str) -> bool:

@@ -32,7 +32,7 @@ def test_vanished_value_is_a_loss_but_a_removed_tombstone_is_not() -> None:
     lost = key_copies(observed(record(1), NOTHING), "cat", 10)
     deleted = key_copies(observed(record(1), record(2, "deleted"), NOTHING), "cat", 10)
     assert (lost.nodes[N1].state, lost.caption.tone) == ("missing", "bad")
-    assert (deleted.nodes[N1].state, deleted.caption.tone) == ("none", "muted")
+    assert (deleted.nodes[N1].state, deleted.caption.tone) == ("purged", "good")
 
 
 def test_silent_node_keeps_its_last_value_unless_it_has_left() -> None:

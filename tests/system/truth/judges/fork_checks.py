@@ -134,7 +134,7 @@ def drawn_versions(frame: Frame) -> list[DrawnCard]:
 
 
 def _values(versions: Versions) -> list[str]:
-    return sorted((each.value or b"deleted").decode() for each in versions.siblings)
+    return sorted((each.value or b"tombstone").decode() for each in versions.siblings)
 
 
 def _actor(name: str, context: Context) -> str:

@@ -19,6 +19,7 @@ from cluster.protocol.messages import (
     Accepted,
     Ack,
     CopyPage,
+    DeleteRequest,
     FetchPage,
     Forwarded,
     GetRequest,
@@ -26,6 +27,7 @@ from cluster.protocol.messages import (
     LeafRecords,
     Ping,
     PingReq,
+    ReapCommit,
     Relayed,
     ReplicaRead,
     ReplicaValue,
@@ -454,6 +456,17 @@ class Judge:
         )
         return any(typed[0] == meaning.code for typed in filter(None, map(type_and_value, records)))
 
+    def purged(self, meaning: Meaning) -> bool:
+        """Only a commit of the removal counts, which a node sends to all others."""
+        pairs = permutations(self.hosts, 2)
+        sent = (each.body for pair in pairs for each in self.wiretap.sent[pair])
+        commits = (body for body in sent if isinstance(body, ReapCommit))
+        is_agreed = any(key == self.wiretap.key for each in commits for key, _ in each.rows)
+        return is_agreed and self.lacks(meaning._replace(values=()))
+
+    def grace_period(self, meaning: Meaning) -> bool:
+        return meaning.count * SECOND == self.wiretap.world.config.reap.tombstone_grace_us
+
     def lacks(self, meaning: Meaning) -> bool:
         if not meaning.values:
             return self.every_node(meaning, "values", lambda held: not held)
@@ -634,6 +647,8 @@ def purpose_of(body: Any) -> str:
 
 
 def _value_of(request: Any) -> str:
+    if isinstance(request, DeleteRequest):
+        return "tombstone"
     return getattr(request, "value", b"").decode(errors="replace")
 
 
@@ -686,6 +701,8 @@ RULES: Final[dict[str, Callable[[Judge, Meaning], bool]]] = {
     "outdated reply": Judge.outdated_reply,
     "value changed": Judge.value_changed,
     "stores": Judge.stores,
+    "purged": Judge.purged,
+    "grace period": Judge.grace_period,
     "lacks": Judge.lacks,
     "concurrent": Judge.concurrent,
     "subtotal": Judge.subtotal,

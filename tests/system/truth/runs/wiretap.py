@@ -68,19 +68,23 @@ def _typed_words(value) -> str:
 
 
 def text_of(sibling: Sibling) -> str:
+    if sibling.value is None:
+        return "tombstone"
     state = decode_crdt_state(sibling)
     if state is not None:
         return _typed_words(state.json_value())
-    return (sibling.value or b"").decode(errors="replace")
+    return sibling.value.decode(errors="replace")
 
 
 def sibling_values(versions: Versions | None) -> tuple[str, ...]:
     siblings = versions.siblings if versions else ()
-    return tuple(sorted(text_of(each) for each in siblings if each.value is not None))
+    if all(each.value is None for each in siblings):
+        siblings = siblings[:1]  # The screens show concurrent deletes as one.
+    return tuple(sorted(map(text_of, siblings)))
 
 
 def values_of(versions: Versions | None) -> tuple[str, ...]:
-    """Return what a client reads, which is one value for the siblings of a CRDT."""
+    """Return a record's values and its tombstone. The siblings of a CRDT are one value."""
     typed = type_and_value(versions) if versions else None
     return (_typed_words(typed[1]),) if typed else sibling_values(versions)
 

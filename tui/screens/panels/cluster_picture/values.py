@@ -12,6 +12,7 @@ from cluster.observe.details.key_copies import (
     offset_text,
 )
 from cluster.observe.state.data.placement import PartitionLocation
+from cluster.values.replicas import TOMBSTONE
 from cluster.values.typed_text import subtotal_labels
 from tui.draw.node_box import StoredValue, ValueKind
 from tui.explain.followed import followed_copies
@@ -26,6 +27,7 @@ _KINDS: Final[dict[CopyState, ValueKind]] = {
     "missing": "missing",
     "wiped": "missing",
     "corrupt": "missing",
+    "purged": "purged",
     "none": "none",
     "unknown": "none",
 }
@@ -33,6 +35,7 @@ _PLACEHOLDERS: Final[dict[CopyState, str]] = {
     "missing": "no value",
     "wiped": "empty",
     "corrupt": "corrupt",
+    "purged": TOMBSTONE,
 }
 
 
@@ -59,6 +62,8 @@ def stored_value(copy: NodeCopy) -> StoredValue:
     kind, notes = _KINDS[copy.state], (copy.label,)
     if copy.state == "conflicting" and copy.branch:
         kind = "concurrent"
+    if copy.is_deleted and copy.is_newest:
+        kind = "tombstone"
     if copy.state == "missing":
         notes = ("replica",)
     elif copy.state == "corrupt":

@@ -85,6 +85,14 @@ def check_own_writes(assessment: Assessment) -> Iterator[Finding]:
         return
     keys = list(dict.fromkeys(truncate_label(escape_key(write.key)) for write in lost))
     target = keys[0] if len(keys) == 1 else counted(len(keys), "key")
+    if all(write.is_delete for write in lost):
+        impact = f"Your {singular_or_plural(lost, 'delete', 'deletes')} of {target} {singular_or_plural(lost, 'is', 'are')} lost"
+        next_step = f"delete {', '.join(keys)} again"
+        cause = "a deleted value has outlived every tombstone"
+        yield diagnosed_finding(
+            "data-lost", impact, cause, subcode="own-writes", next_step=next_step
+        )
+        return
     impact = f"Your write to {target} is lost"
     if len(lost) > 1:
         impact = f"{len(lost)} of your writes to {target} are lost"
