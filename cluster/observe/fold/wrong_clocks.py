@@ -42,24 +42,45 @@ def apply_clock_fault(
 
 
 def note_wrong_stamps(
-    clocks: WrongClocks, record: ReplicaJson, at: int, *, known: Collection[int], has_floor: bool
+    clocks: WrongClocks,
+    record: ReplicaJson,
+    at: int,
+    *,
+    known: Collection[SiblingJson],
+    has_floor: bool,
+    is_split: bool,
 ) -> WrongClocks:
     """Add the wrong timestamps of a record that was read at the time `at`.
 
-    `known` has the times of the versions that were seen earlier. `has_floor` is true if a master never
+    `known` has the versions that were seen earlier. `has_floor` is true if a master never
     stamps a write earlier than the key's previous one.
     """
     stamps = list(clocks.stamps)
     for version in record.siblings:
         stamp = version.written_at
-        earlier = {*known, *(each.stamp for each in stamps)}
+        earlier = {*(each.written_at for each in known), *(each.stamp for each in stamps)}
         if stamp in earlier:
+            if is_split and _has_stamp_of_other_master(version, stamps, known):
+                stamps.append(WrongStamp(stamp, at, is_estimate=True, writer=version.replica))
             continue
         if has_floor and any(0 < stamp - each <= _UNSEEN_WRITES_MAX for each in earlier):
             stamps.append(WrongStamp(stamp, at, is_estimate=True))
         elif (written_at := _time_of_write(clocks, version, at)) != stamp:
             stamps.append(WrongStamp(stamp, written_at))
     return replace(clocks, stamps=tuple(stamps[-STAMPS_MAX:]))
+
+
+def _has_stamp_of_other_master(
+    version: SiblingJson, stamps: Collection[WrongStamp], known: Collection[SiblingJson]
+) -> bool:
+    """Return whether only other masters are known to have derived a version's timestamp. In a split
+    brain, two masters that replace the same version from the future give their writes the same time.
+    """
+    estimates = [each for each in stamps if each.is_estimate and each.stamp == version.written_at]
+    times = {each.written_at for each in estimates}
+    writers = {each.replica for each in known if each.written_at in times}
+    writers.update(each.writer for each in estimates if each.writer)
+    return bool(writers) and version.replica not in writers
 
 
 def _time_of_write(clocks: WrongClocks, version: SiblingJson, now: int) -> int:

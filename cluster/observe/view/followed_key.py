@@ -107,6 +107,8 @@ class WrongStamp(Struct, frozen=True, gc=False):
     """Whether `written_at` is only the time at which the version was first seen, because a `failover`
     master derived the timestamp from that of the previous version.
     """
+    writer: str = ""
+    """The node that wrote the version, if another master has derived the same timestamp for its own."""
 
 
 class WrongClocks(Struct, frozen=True, gc=False):
@@ -117,11 +119,13 @@ class WrongClocks(Struct, frozen=True, gc=False):
 
     def corrected(self, record: ReplicaJson) -> ReplicaJson:
         """Return a record from a node's disk, with the real times of its writes."""
-        times = {each.stamp: each.written_at for each in self.stamps}
-        siblings = tuple(
-            replace(each, written_at=times.get(each.written_at, each.written_at))
-            for each in record.siblings
-        )
+        times = {(each.stamp, each.writer): each.written_at for each in self.stamps}
+
+        def real_time(version: SiblingJson) -> int:
+            stamp = version.written_at
+            return times.get((stamp, version.replica)) or times.get((stamp, ""), stamp)
+
+        siblings = tuple(replace(each, written_at=real_time(each)) for each in record.siblings)
         return replace(record, siblings=siblings)
 
     def offset_us_of(self, version: SiblingJson) -> int:
