@@ -195,7 +195,9 @@ def describe_operation(operation: KeyOperation, max_value_chars: int = LABEL_CHA
         case "pending":
             return f"{'Writing' if operation.is_write else 'Reading'} {key} {via}…"
         case "failed":
-            return f"{capitalized(noun)} of {key} {via} failed: {without_outcome(operation.detail)}"
+            # An update is usually rejected for the key's type, and that reason must fit 80 columns.
+            request = noun if operation.row.updates else f"{noun} of {key} {via}"
+            return f"{capitalized(request)} failed: {without_outcome(operation.detail)}"
         case "unknown":
             return f"Outcome unknown: the {noun} of {key} {via} might still be applied ({operation.detail})"
         case "absent":
