@@ -413,6 +413,12 @@ class Slide(Struct, frozen=True):
         return not (self.diagrams or self.cues or self.claims)
 
     @property
+    def follows_key(self) -> bool:
+        """Whether the slide sends a request for a key, or starts its cluster with one."""
+        has_request = any(action.request is not None for action in slide_actions(self))
+        return has_request or (self.need is not None and self.need.has_demo_key)
+
+    @property
     def is_playground(self) -> bool:
         """Whether the slide only prepares a cluster and a key for the dashboard, and shows no result."""
         only_writes = all(action.is_put for action in slide_actions(self))

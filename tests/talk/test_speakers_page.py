@@ -34,6 +34,7 @@ DECK = bundled_outline().deck
 Q_AND_A = max(slide.number for slide in DECK.slides if is_in_main_sequence(slide))
 SIZE = (80, 24)
 PRESSES_MAX = 20
+RECIPES_MAX = 10
 NAMED_KEYS = {"Enter": "enter", "Space": " ", "Tab": "tab", "↓": "down"}
 TICK_US = 500 * MS
 PAUSE_US = 8 * SECOND
@@ -181,6 +182,10 @@ def test_table_of_parts_matches_the_deck() -> None:
         time = f"{seconds // 60}:{seconds % 60:02}" if seconds else "As needed"
         rows.append(f"| {part} | {title} | {start} to {end} | {time} |")
     assert re.findall(r"(?m)^\| \d .*", PAGE.read_text("utf-8")) == rows
+
+
+def test_page_has_few_recipes() -> None:
+    assert len(read_answers()) <= RECIPES_MAX
 
 
 def test_every_prepared_question_has_an_answer() -> None:

@@ -58,6 +58,17 @@ open_stage = partial(open_deck, DECK)
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("request_line", "is_large"), [("write answer B n1", True), ("", False)])
+async def test_large_picture_opens_only_on_a_slide_that_follows_a_key(
+    request_line: str, *, is_large: bool
+) -> None:
+    async with open_deck(DECK.replace("write answer B n1", request_line or "sleep 1s")) as stage:
+        await stage.press("D")
+        assert ("z all panels" in stage.terminal_text) == is_large
+        assert ("Membership" in stage.terminal_text) != is_large
+
+
+@pytest.mark.slow
 async def test_clicker_walks_through_the_stages_before_it_returns_to_the_slide() -> None:
     async with open_stage() as stage:
         await stage.press("D")

@@ -105,7 +105,7 @@ async def test_dead_node_stays_on_the_ring_until_each_release() -> None:
             assert stage.app.dashboard.state.notice == HOLDING
             await stage.press("D")  # The hold doesn't need the dashboard, and outlasts its lease.
             await pass_seconds(stage, 2 * REMOVED_WITHIN_S)
-            await stage.press("D")
+            await stage.press("D", "z")
             assert victim in ring_of(stage)
             assert ":release" in stage.terminal_text
             await stage.command("release")
