@@ -12,7 +12,6 @@ from cluster.observe.stories.story_playback import earlier_period_label
 from cluster.observe.stories.story_text import trace_title
 from cluster.observe.view.glyphs import SETS
 from talk.pictures.answers import paint_workload_totals
-from talk.pictures.nodes import has_master
 from talk.pictures.views.clients import paint_client_lanes
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
@@ -24,6 +23,7 @@ from tui.explain.followed import (
 from tui.explain.ring_state import highlighted_key_location
 from tui.explain.stages import displayed_incident
 from tui.scene import Scene
+from tui.screens.large.node_tile import has_master
 from tui.screens.large.tiles import paint_centred
 from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lifelines, paint_diagram
 from tui.screens.panels.clients import paint_clients_panel

@@ -126,7 +126,7 @@ class ExternalClusterSource:
         self._task: asyncio.Task[None] | None = None
         self._buffer: deque[Fact] = deque(maxlen=FACTS_MAX)
         address, tunnel = with_fallback_addresses(address, fallback_addresses), current_tunnel()
-        open_url = partial(open_adapter, on_log_entry=self._on_log_entry)
+        open_url = partial(open_adapter, on_log_entry=self.report)
         self._adapter: EngineAdapter = adapter or (
             TunnelledAdapter(address, tunnel, open_url) if tunnel else open_url(address)
         )
@@ -180,7 +180,8 @@ class ExternalClusterSource:
             skipped += unknown_replica_checks([r for r in unknown if r.is_suspect]) or (unfinished,)
         return self._differ.diff(replace(poll, findings=tuple(findings), skipped_checks=skipped))
 
-    def _on_log_entry(self, entry: LoggedFact) -> None:
+    def report(self, entry: LoggedFact) -> None:
+        """Add an event that no poll has found to the facts of its node."""
         fact = self._differ.fact_from_log(entry)
         if fact is not None:
             self._on_fact(fact)

@@ -36,7 +36,11 @@ defmodule Final do
     end)
 
     say("up #{System.otp_release()} #{System.version()} #{:net_kernel.get_net_ticktime()}")
-    repeat(@poll_every_ms, fn _ -> Enum.each(@names -- get(:down), &poll/1) end)
+
+    # Each node has its own loop, because the dashboard can pause a node that isn't in `down`.
+    for name <- @names do
+      repeat(@poll_every_ms, fn _ -> if name not in get(:down), do: poll(name) end)
+    end
 
     for line <- IO.stream(), command = String.trim(line) do
       try do
@@ -161,6 +165,9 @@ defmodule Final do
       if rooms != old_rooms, do: say(Enum.join(["runs", name | rooms], " "))
       for {room, pid} <- local, room not in (old_rooms || []), do: await_hand_off(room, pid)
       update(:views, &Map.put(&1, name, {peers, rooms}))
+    else
+      # A node that returns is reported again, even if it has the same rooms as before.
+      _failed -> update(:views, &Map.delete(&1, name))
     end
   end
 

@@ -10,6 +10,7 @@ from cluster.lab.lab_facts import OutcomeMessage
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.fault_actions import FaultRequest
 from talk.stage.beam.processes import BeamNodes
+from talk.stage.beam.room_reports import RoomReporter
 from tui.dashboard.feed import FactFeed
 
 FOLD_EVERY_S: Final = 0.5
@@ -20,6 +21,7 @@ class BeamWatch:
 
     def __init__(self, nodes: BeamNodes, feed: FactFeed) -> None:
         self.nodes, self.feed = nodes, feed
+        self.rooms = RoomReporter()
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._injecting = asyncio.Lock()
 
@@ -49,6 +51,8 @@ class BeamWatch:
     async def _keep_folding(self) -> None:
         while True:
             self.feed.apply_all_facts()
+            for entry in self.rooms.missing_facts(self.feed.view, self.feed.live_time()):
+                self.nodes.report(entry)
             self.feed.playback.compress_pending()
             await asyncio.sleep(FOLD_EVERY_S)
 

@@ -16,7 +16,6 @@ from cluster.values.members import NodeId
 from talk.pictures.answers import paint_kill_counts, paint_workload_totals
 from talk.pictures.nodes import chart_maximum, paint_nodes
 from talk.pictures.panels import paint_cluster, paint_membership, paint_recovery_timeline
-from talk.pictures.rooms import paint_room_tiles
 from tests.tui.picture import assert_known_roles
 from tests.tui.rooms_story import CALM, EMPTYING, HOME_AGAIN, TWINS, fallen, thousand, twins
 from tests.tui.rooms_story import scene_at as rooms_at
@@ -34,6 +33,7 @@ from tests.tui.story import (
 )
 from tui.draw.frame import Frame, style_by_id
 from tui.scene import Scene
+from tui.screens.large.rooms import paint_room_tiles
 
 
 def on(frame: Frame, background: str) -> str:

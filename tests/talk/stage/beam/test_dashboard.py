@@ -90,6 +90,11 @@ async def test_playground_audits_its_elixir_nodes_beside_the_python_cluster() ->
         await stage.press("E")
         await until(stage, lambda: "read back ─" in stage.terminal_text)
         assert connected_count(stage) == 5
+        await until(stage, lambda: stage.terminal_text.count("room-") == 12)
+        await stage.command("split n4,n5")
+        await until(stage, lambda: stage.terminal_text.count("= room-") == 24)
+        await stage.press("u")
+        await until(stage, lambda: stage.terminal_text.count("room-") == 12)
         await stage.command("kill n2")
         await until(stage, lambda: connected_count(stage) == 4)
         await stage.press("D", "D")

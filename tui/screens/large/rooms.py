@@ -1,7 +1,7 @@
 """Diagram of the rooms, with one row of tiles per node.
 
-Tiles are as large as the space allows, and their colour shows the room's state. If the tiles don't
-fit, the slide uses the dashboard's Rooms screen instead.
+Tiles are as large as the space allows, and their colour shows the room's state. The slides and the
+Overview's Rooms panel both draw it.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from cluster.observe.view.format import counted
 from cluster.observe.view.glyphs import SETS
 from cluster.observe.view.text_width import text_width
 from cluster.values.members import NOBODY, NodeId
-from talk.pictures.nodes import TILE_WIDTH, paint_node_tile
-from talk.pictures.views.beliefs import paint_view_row
 from tui.draw.frame import Frame, StyledText
 from tui.draw.node_layout import SPLIT_LABEL
 from tui.draw.panel import Box, first_fitting
 from tui.scene import Scene
+from tui.screens.large.beliefs import paint_view_row
+from tui.screens.large.node_tile import TILE_WIDTH, paint_node_tile
 from tui.screens.large.tiles import paint_centred, paint_legend, paint_tile, supports_half_blocks
 
 LEGEND_ROWS: Final = 1
