@@ -117,12 +117,20 @@ def _place_on_sides(membership: MemberViews, names: Collection[NodeId]) -> list[
 
 
 def displayed_move(scene: Scene) -> RingDiff | None:
-    """Return the change of the ring in the last few seconds, if it has rebalanced the cluster."""
+    """Return the recent change of the ring, if it has rebalanced the cluster."""
     table, assessment = ring_state(scene).table, assess(scene.view, scene.now)
     # In a split, each side removes the other. Partitions that started empty haven't moved either.
     if table is None or assessment.is_split or assessment.started_empty:
         return None
     return recent_ring_change(scene.view, table, scene.now)
+
+
+def former_replicas(scene: Scene) -> list[NodeId]:
+    """Return the nodes that the displayed change of the ring has relieved of the followed key."""
+    move, location = displayed_move(scene), highlighted_key_location(scene)
+    if move is None or location is None or scene.walk is not None:
+        return []
+    return [name for name, lost in move.lost.items() if location.partition in lost]
 
 
 def sides_in_order(scene: Scene) -> list[tuple[NodeId, ...]]:

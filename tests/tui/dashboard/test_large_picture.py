@@ -253,6 +253,33 @@ async def test_outcome_gives_way_to_a_later_change() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
+async def test_join_stays_visible_until_the_next_fault() -> None:
+    async with speaker("n1 put A", answers_per_s=4) as user:
+        before = set(stored_values(user))
+        await perform(user, "add", 30)
+        (giver,) = before - set(stored_values(user))
+        for width in (64, 80):  # The narrow picture has no room for all nodes.
+            large = cards(picture(user, width, 24))
+            assert {name for name, rows in large.items() if rows} == {*stored_values(user), giver}
+            assert large[giver] in (["was replica"], ["ex-replica"])
+        overview = picture(user, 80, 24, is_enlarged=False)
+        assert cards(overview)[giver] == [giver, "moved"]
+        assert "n6" in cards(overview)
+        assert re.search(r"\+n\d", "".join(overview.lines()))
+        await perform(user, "slow n1 5ms", 1)
+        assert "moved" not in "".join(picture(user, 80, 24, is_enlarged=False).lines())
+
+
+@pytest.mark.slow
+async def test_small_overview_has_the_whole_key() -> None:
+    async with simulated_user() as user:
+        await user.press(*":put your-answer B", "enter")
+        assert re.search(r"│your- .*\n.*│answer ", user.screen())
+        assert not re.search("…[a-z-]*wer", user.screen())
+
+
+@pytest.mark.slow
 async def test_large_cluster_shows_the_replicas_and_counts_the_other_nodes() -> None:
     async with speaker("n1 put A", nodes=20, partitions=0) as user:
         assert drawn_values(user, 80, 24) == stored_values(user)

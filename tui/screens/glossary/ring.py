@@ -47,6 +47,8 @@ ENTRIES: Final = (
     E(("wiped", "empty"), "The node's disk was erased. After a restart, it copies its partitions from the other replicas.", screens=_PICTURE),
     E(("temporary", "leftover", "spare"), "The node has the key, but is no longer a replica. It deletes the key once all replicas have it.",
       screens=_PICTURE),
+    E(("was replica", "ex-replica"), "The node stored the followed key until the latest change of the ring moved its partition.",
+      screens=_PICTURE),
     E(("owns",), "The ring assigns the key or these partitions to this node. The node might not have the data yet.",
       screens=_PICTURE),
     E(("below quorum", "no quorum"), "Fewer replicas of these partitions are reachable than a write needs, unless fallbacks help.",

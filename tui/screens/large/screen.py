@@ -26,6 +26,7 @@ from tui.explain.caption import explain_moment
 from tui.explain.enlarged_story import enlarged_story, main_section, only_deliveries
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import PicturedStory
+from tui.explain.ring_state import former_replicas
 from tui.explain.stages import recent_incident
 from tui.explain.tested_writes import tested_writes
 from tui.scene import Scene
@@ -76,7 +77,8 @@ def _paint_picture(frame: Frame, scene: Scene, body: Box) -> str:
     copies = followed_copies(scene)
     story = enlarged_story(scene, copies)
     replicas = _replicas(scene, copies)
-    layout = lay_out_key_columns(scene, body, replicas, involved_nodes(copies, story))
+    involved = [*former_replicas(scene), *involved_nodes(copies, story)]
+    layout = lay_out_key_columns(scene, body, replicas, involved)
     if layout is None:
         return _describe_missing_width(scene, replicas)
     strip, box = body.split_top(3 if body.height >= _TALL_STRIP_FROM else 1)

@@ -13,7 +13,8 @@ from typing import Final, NamedTuple
 from cluster.observe.state.data.coverage import most_common_ring, ring_of_split_side
 from cluster.observe.state.holds import held_timers
 from cluster.observe.state.nodes.agreement import MemberViews
-from cluster.observe.state.system import engine_info, traits_of
+from cluster.observe.state.system import engine_info, is_inspected, traits_of
+from cluster.observe.view.episodes.model import EpisodeId
 from cluster.observe.view.format import percent_of_ring
 from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
@@ -142,12 +143,22 @@ _MOVES: Final = IdentityCache[RingDiff | None](8)
 
 def recent_ring_change(view: ClusterView, ring: RingTable, now: int) -> RingDiff | None:
     """Return how `ring` differs from its predecessor, if the nodes switched to it in the last
-    `MOVE_SHOWN_US`. During a hold, the change that the latest episode caused stays.
+    `MOVE_SHOWN_US`. The change that the latest episode caused stays during a hold, and after a
+    launched cluster's join or drain until the next fault.
     """
     since = now - MOVE_SHOWN_US
-    if view.episodes.ids and held_timers(view):
-        since = min(since, max(each.began for each in view.episodes.ids))
+    latest = max(view.episodes.ids, key=lambda each: each.began, default=None)
+    if latest is not None and (held_timers(view) or _is_latest_command(view, latest)):
+        since = min(since, latest.began)
     return ring_change_since(view, ring, since=since, now=now)
+
+
+def _is_latest_command(view: ClusterView, episode: EpisodeId) -> bool:
+    """Return whether an episode is a join or a drain after which the user has changed nothing."""
+    if episode.kind not in ("join", "drain") or is_inspected(view):
+        return False
+    commands = (mark for mark in view.marks if mark.kind in ("fault", "heal"))
+    return all(mark.at <= episode.began or mark.node == episode.subject for mark in commands)
 
 
 def ring_change_since(view: ClusterView, ring: RingTable, since: int, now: int) -> RingDiff | None:
