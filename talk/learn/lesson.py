@@ -46,7 +46,7 @@ SOLUTION: Final = "solution"
 """The name of the cue that makes a step a challenge. Only a check or an export plays it."""
 _CHECKBOXES: Final = {"[ ] ": False, "[x] ": True, "[X] ": True}
 _SUFFIXES: Final = (".md", ".markdown")
-_REPLICA_MEASURES: Final = ("copies", "stores", "stores-value")
+_REPLICA_MEASURES: Final = ("copies", "stores", "stores-value", "tombstones", "purged")
 """The measures that need the replicas of a key, which is their last argument."""
 
 

@@ -30,6 +30,7 @@ _RISING: Final = {
     "merge-calls": "the rooms to merge",
     "merged": "the rooms to merge",
     "outage-on": "writes through {0} to fail",
+    "purged": "the tombstone to be purged",
     "refutations": "a suspected node to respond",
     "restarts": "rooms to restart",
     "rooms-on": "{0} to run its rooms",
@@ -40,6 +41,7 @@ _RISING: Final = {
     "stores-value": "{0} to store {1}",
     "suspecting": "peers to suspect {0}",
     "terms-refused": "an old master to be rejected",
+    "tombstones": "the nodes to store the tombstone",
     "traced": "the nodes to exchange messages",
 }
 """The awaited event for each measure that must rise. The fields are the measure's arguments."""
