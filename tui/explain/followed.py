@@ -26,6 +26,7 @@ from cluster.observe.stories.trace_index import TraceIndex
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.values.key_names import is_about_key, key_label
 from cluster.values.members import NodeId
+from cluster.values.replicas import TOMBSTONE
 from tui.draw.cluster_diagram import Arrow
 from tui.draw.frame import CONTROL_REPLACEMENTS
 from tui.scene import Scene
@@ -73,7 +74,7 @@ def playing_trace_and_rows_played(scene: Scene) -> tuple[CausalTrace | None, int
 
 def diagram_with_values(scene: Scene, trace: CausalTrace) -> SequenceDiagram:
     """Return the sequence diagram of a trace, whose arrows name the values that are known."""
-    written = _written_value(scene, trace) if operation_kind(trace) in ("put", "update") else ""
+    written = _written_value(scene, trace) if operation_kind(trace) not in ("", "get") else ""
     written = shortened(written, followed_copies(scene).values).translate(CONTROL_REPLACEMENTS)
     own = latest_own_request(scene, trace) if operation_kind(trace) == "update" else None
     update = update_labels(own) if own is not None and own.row.updates else ()
@@ -87,6 +88,8 @@ def is_trace_of_key(trace: CausalTrace, key: str) -> bool:
 
 def _written_value(scene: Scene, trace: CausalTrace) -> str:
     """Return the value of a write, or an empty string if no node stored it and the user didn't type it."""
+    if operation_kind(trace) == "delete":
+        return TOMBSTONE
     copies = followed_copies(scene)
     if is_trace_of_key(trace, copies.key):
         for write in reversed(copies.writes):

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from cluster.observe.details.key_copies import key_copies
 from cluster.observe.details.key_detail import key_hash_partition_and_owners
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.view.key_operation import (
@@ -24,6 +25,7 @@ from cluster.observe.view.own_writes import WriteFate
 from cluster.observe.wording.quorums import quorum_rule
 from cluster.values.key_requests import Quorums
 from cluster.values.members import NodeId
+from cluster.values.replicas import TOMBSTONE
 
 
 def annotate_stale_read(
@@ -34,13 +36,15 @@ def annotate_stale_read(
     """
     operation = replace(operation, fallbacks=_find_fallback_nodes(operation, view))
     history = {i: other for i, other in enumerate(earlier) if other.key == operation.key}
-    puts = {i: other for i, other in history.items() if other.verb == "put"}
+    puts = {i: other for i, other in history.items() if other.verb in ("put", "delete")}
     read_began = len(earlier) - operation.overlapped
     writes = [i for i, put in puts.items() if put.outcome == "ok" and i < read_began]
     if operation.is_write or operation.outcome not in ("ok", "absent") or not writes:
         return operation
     write_began, index = max((i - puts[i].overlapped, i) for i in writes)
     write = puts[index]
+    if write.verb == "delete":
+        return _annotate_missed_delete(operation, write, view)
     if any(i >= write_began and _may_remove_value(other) for i, other in history.items()):
         return operation
     older = {
@@ -56,6 +60,27 @@ def annotate_stale_read(
     if cause == "lost" and not operation.values and architecture_of(view) != "failover":
         return operation  # Another client may have deleted the key.
     return replace(operation, missed=MissedWrite(write.value, write.replicas, cause))
+
+
+def _annotate_missed_delete(
+    read: KeyOperation, delete: KeyOperation, view: ClusterView
+) -> KeyOperation:
+    """Mark a read that returned a value which the delete had removed. A value that the delete never
+    saw, or that was written later, is rightly returned.
+    """
+    deletes = [each for each in view.clients.own_writes if each.key == read.key and each.is_delete]
+    if not read.values or not deletes or deletes[-1].began < delete.at:
+        return read
+    audited = deletes[-1]
+    if audited.fate in ("missing", "lost"):
+        return replace(read, missed=MissedWrite(TOMBSTONE, delete.replicas, "lost", audited.fate))
+    copies = key_copies(view, read.key, view.at).nodes.values()
+    removed = {value for copy in copies if not copy.is_newest for value in copy.values}
+    removed -= {value for copy in copies if copy.is_newest for value in copy.values}
+    cause = _find_stale_cause(read, delete, view)
+    if cause == "lost" or not removed.issuperset(read.values):
+        return read
+    return replace(read, missed=MissedWrite(TOMBSTONE, delete.replicas, cause))
 
 
 def _may_remove_value(operation: KeyOperation) -> bool:

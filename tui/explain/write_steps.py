@@ -91,7 +91,7 @@ class Step(NamedTuple):
 
 
 def steps_of(trace: CausalTrace, diagram: SequenceDiagram) -> tuple[Step, ...]:
-    is_write = operation_kind(trace) in ("put", "update")
+    is_write = operation_kind(trace) not in ("", "get")
     steps: list[Step] = []
     for row in diagram.rows:
         if row.is_arrow and row.source != row.target:

@@ -609,7 +609,9 @@ def copies_with_deleted_value(copies: list[NodeCopy]) -> list[NodeCopy]:
 
 
 def _conflict_caption(key: str, holders: list[NodeCopy]) -> StatusLine:
-    branches = {copy.branch: value_phrase(copy) for copy in holders}
+    branches = {
+        copy.branch: "deleted" if copy.is_deleted else value_phrase(copy) for copy in holders
+    }
     values = " or ".join(branches.values())
     return StatusLine(f"The nodes disagree: {key} is {values}.", "warn", f"{key} is {values}.")
 

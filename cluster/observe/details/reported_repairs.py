@@ -12,7 +12,7 @@ from cluster.observe.details.short_values import shortened
 from cluster.observe.view.episodes.model import KeyArrival
 from cluster.observe.view.followed_key import FollowedKey
 from cluster.values.members import NodeId
-from cluster.values.replicas import ReplicaJson
+from cluster.values.replicas import TOMBSTONE, ReplicaJson
 
 _LATE_WRITE_US: Final = 250 * MS
 """Delay from which a write counts as a repair. It can wait in the socket of a paused node."""
@@ -31,6 +31,8 @@ def reported_repairs(
     def values_of(ids: Sequence[tuple[str, int]]) -> tuple[str, ...]:
         known = known_values(followed)
         values = tuple(unquoted_text(versions[each]) for each in ids)
+        if set(values) == {TOMBSTONE}:
+            return (TOMBSTONE,)  # The cards also show concurrent deletes as one.
         for record in records:
             if record.merged is not None and record.version_ids == tuple(ids):
                 values = record_values(record)

@@ -8,15 +8,19 @@ from typing import Final
 
 from cluster.observe.view.format import common_prefix_length
 from cluster.observe.view.text_width import clip, text_width
+from cluster.values.replicas import TOMBSTONE
 
 VALUE_CHARS_MAX: Final = 16
 """Maximum number of cells of a key or a value in a caption."""
+_DELETED: Final = "deleted"
 
 
 def shortened(text: str, among: tuple[str, ...] = (), width: int = VALUE_CHARS_MAX) -> str:
     """Return a name of at most `width` cells for a text, which no other text in `among` gets."""
     if text_width(text) <= width:
         return text
+    if text == TOMBSTONE and width >= len(_DELETED) and _DELETED not in among:
+        return _DELETED
     return _short_names(among if text in among else (*among, text), width)[text]
 
 

@@ -13,6 +13,7 @@ from cluster.facts.node import OperationFinished, OperationStarted
 from cluster.facts.observer import CopyObserved, KeyFollowed
 from cluster.observe.fold.forks import track_fork
 from cluster.observe.view.followed_key import (
+    PURGING_ARCHITECTURES,
     EarlierKey,
     FollowedKey,
     ObservedCopy,
@@ -117,9 +118,10 @@ def apply_copy(
     followed = replace(followed, copies=copies)
     if held is None:
         return followed
-    followed = (
-        _note_versions(followed, held) if held.siblings else _note_removal(followed, at, name, old)
-    )
+    if held.siblings:
+        followed = _note_versions(followed, held)
+    elif architecture in PURGING_ARCHITECTURES:
+        followed = _note_removal(followed, at, name, old)
     return track_fork(followed, at, held) if architecture == "masterless" else followed
 
 
@@ -208,5 +210,7 @@ def _was_missed(
         is_news = has_what_arrived and not includes(old.history, copy.history)
         if is_news and at - copy.changed_at >= LATE_US:
             return True
+    if old.is_emptied:
+        return False  # The version vector of a new write includes the purged versions.
     # The other replicas might just have been written again. A master numbers the writes of all keys.
     return not is_numbered_by_master and sum(new.context.values()) - sum(old.history.values()) > 1

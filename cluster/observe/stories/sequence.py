@@ -356,7 +356,7 @@ class _OperationRowBuilder:
     def _request_row(self, fact: Fact, request: OperationStarted) -> SequenceRow:
         labels = operation_label_variants(request.kind, key_label(request))
         named = with_value((f"{labels[0]} =", request.kind), self._values.written)
-        if request.kind == "update":
+        if request.kind in ("update", "delete"):
             labels, named = self._values.update or labels, ()
         elif named:
             labels = (*named, request.kind)
@@ -399,8 +399,8 @@ class _OperationRowBuilder:
         row, value = _message_row(fact, arrow), self._values.written
         if arrow.received is None and not arrow.lost and not self._story.more:
             row = replace(row, in_flight=True)  # A truncated trace might only omit the arrival.
-        # A forwarded update has only the change, whereas a replica receives the resulting value.
-        forwards_value = arrow.kind in FORWARDS and operation_kind(self._story) != "update"
+        # A forwarded update or delete has only the change, whereas a replica receives the resulting value.
+        forwards_value = arrow.kind in FORWARDS and operation_kind(self._story) == "put"
         if arrow.kind in REPLICATION or forwards_value:
             named = with_value(row.labels, value)
             row = replace(row, labels=(*named, *row.labels), value_labels=named)

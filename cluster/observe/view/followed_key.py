@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -13,6 +14,9 @@ from msgspec.structs import replace
 from cluster.facts.node import OperationFinished
 from cluster.values.members import NodeId
 from cluster.values.replicas import Context, ReplicaJson, SiblingJson
+
+PURGING_ARCHITECTURES: Final = ("masterless", "primary")
+"""The architectures whose nodes remove tombstones."""
 
 
 class ObservedCopy(Struct, frozen=True, gc=False):

@@ -251,7 +251,8 @@ def test_revived_value_is_a_loss_until_the_user_deletes_it_again() -> None:
     user = delete_without_n3()
     user.play("wipe n1", "wipe n2", "wipe n4")
     user.play("start n1", "start n2", "start n4", "start n3", 6)
-    assert user.get("cat", "n3").values == ("v",)
+    read = user.get("cat", "n3")
+    assert (read.values, read.missed.fate) == (("v",), "lost")
     assert user.fates == ["replaced", "lost"]
     text = "\n".join(paint_screen("overview", user.scene, 80, 24).lines())
     assert "DATA LOSS" in text
@@ -269,6 +270,21 @@ def test_concurrent_write_is_no_revived_value_even_without_the_tombstone() -> No
     user.send_delete("cat", "n1")
     user.play("wipe n1", "wipe n2", "heal", "start n1", "start n2", 6)
     assert user.fates == ["replaced", "stored", "purged"]
+
+
+@pytest.mark.slow
+def test_read_is_stale_if_it_returns_a_deleted_value_but_not_a_concurrent_one() -> None:
+    user = User(profile="lesson")
+    user.put("cat", "n4")
+    user.play(1, "split n1,n2", 12)
+    user.send_delete("cat", "n4")
+    assert user.get("cat", "n4").missed is None
+    assert user.get("cat", "n1").missed.value == "tombstone"
+    value = user.put("cat", "n1").value
+    user.send_delete("cat", "n4")
+    user.play("heal", 5)
+    read = user.get("cat", "n1")
+    assert (read.values, read.missed) == ((value,), None)
 
 
 @pytest.mark.slow

@@ -172,7 +172,7 @@ def waiting_write(moment: Moment) -> Caption | None:
 
 def conflict(moment: Moment) -> Caption | None:
     branches = {copy.branch: copy for copy in reversed(moment.newest) if copy.state == "conflicting"}  # fmt: skip
-    if len(branches) < 2:
+    if len(branches) < 2 or all(copy.is_deleted for copy in branches.values()):
         return None
     order = {write.value: index for index, write in enumerate(moment.copies.writes)}
     left, right = sorted(branches.values(), key=lambda copy: order.get(value_phrase(copy), -1))[-2:]

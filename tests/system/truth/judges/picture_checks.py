@@ -148,7 +148,7 @@ class PictureCheck:
         yield from self._wording_faults(caption, ())
 
     def _record_label_faults(self, scene: Scene) -> Iterator[str]:
-        """Compare the cards' labels of corrupt records, wrong timestamps and merges with the disks."""
+        """Compare the cards' labels of corrupt records, timestamps, deletes and merges with the disks."""
         copies = followed_copies(scene)
         judge = Judge(self.wiretap, scene.now - REPORT_US, scene.now)
         for name, copy in copies.nodes.items():
@@ -164,6 +164,10 @@ class PictureCheck:
                 yield f"the card of {name} hides a corrupt record"
             if "repaired" in text:
                 meanings.append(Meaning("record repaired", (name,), code=copies.key))
+            if "purged" in text:
+                meanings.append(Meaning("purged", (name,)))
+            elif "tombstone" in card.values:
+                meanings.append(Meaning("stores", (name,), values=("tombstone",)))
             for offset in set(_OFFSET.findall(text)):
                 amount = parse_fault(f"clock {name} {offset}").amount
                 meanings.append(Meaning("wrong timestamp", count=amount, values=copy.values))

@@ -465,7 +465,10 @@ class Judge:
         return is_agreed and self.lacks(meaning._replace(values=()))
 
     def grace_period(self, meaning: Meaning) -> bool:
-        return meaning.count * SECOND == self.wiretap.world.config.reap.tombstone_grace_us
+        config = self.wiretap.world.config
+        nodes = (host.node for host in self.wiretap.world.hosts.values() if host.node)
+        is_purged = all(node.policy.merges for node in nodes)
+        return is_purged and meaning.count * SECOND == config.reap.tombstone_grace_us
 
     def lacks(self, meaning: Meaning) -> bool:
         if not meaning.values:

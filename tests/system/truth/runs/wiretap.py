@@ -89,6 +89,10 @@ def values_of(versions: Versions | None) -> tuple[str, ...]:
     return (_typed_words(typed[1]),) if typed else sibling_values(versions)
 
 
+def _tombstones_of(versions: Versions | None) -> set[Sibling]:
+    return {each for each in (versions or EMPTY).siblings if each.value is None}
+
+
 def _bodies_of(packet) -> tuple:
     return packet.body.messages if isinstance(packet.body, Compound) else (packet.body,)
 
@@ -179,6 +183,8 @@ class Wiretap:
             sibling_values(before[self.key]),
             sibling_values(self._versions_on(host, self.key)),
         )
+        if _tombstones_of(self._versions_on(host, self.key)) - _tombstones_of(before[self.key]):
+            had = tuple(value for value in had if value != "tombstone")
         if gained := tuple(value for value in has if value not in had):
             gain = Gain(now, packet.sender, host.name, gained, bodies)
             self.gains.append(self._credit_postponed_write(gain))

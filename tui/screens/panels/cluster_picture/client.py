@@ -10,6 +10,7 @@ from cluster.observe.state.nodes.liveness import has_exited_since
 from cluster.observe.stories.message_wording import WriteOutcome
 from cluster.observe.view.key_operation import KeyOperation, KeyOutcome
 from cluster.values.key_names import escape_key
+from cluster.values.replicas import TOMBSTONE
 from tui.draw.cluster_diagram import ClientBox
 from tui.explain.followed import followed_copies
 from tui.scene import Scene
@@ -67,6 +68,10 @@ def _has_missed_saved_write(read: KeyOperation, copies: KeyCopies) -> bool:
         and write.result
         and write.began + write.result.took_us < read.at
     )
+    if not newest.isdisjoint(read.values):
+        newest.discard(
+            TOMBSTONE
+        )  # A read doesn't return a tombstone that is a sibling of its value.
     is_known = {write.value for write in copies.writes}.issuperset(read.values)
     return is_known and any(value in newest and value not in read.values for value in saved)
 
@@ -99,6 +104,8 @@ def _latest_operation(scene: Scene) -> KeyOperation | None:
     outcome = _TRACED_OUTCOMES[write.outcome]
     if outcome == "pending" and has_exited_since(scene.view, write.node, write.began):
         outcome = "unknown"
+    if write.value == TOMBSTONE:
+        return KeyOperation("delete", copies.key, node=write.node, at=write.began, outcome=outcome)
     return KeyOperation("put", copies.key, write.value, write.node, at=write.began, outcome=outcome)
 
 
