@@ -59,6 +59,7 @@ from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.themes import AppearanceOptions
 from tui.explain.followed import followed_copies
 from tui.scene import Scene, can_walk
+from tui.screens.compare.rerun import TITLE as RERUN_TITLE
 
 if TYPE_CHECKING:
     from talk.learn.menu import LessonMenu
@@ -85,6 +86,10 @@ _EXPERIMENTS: Final = {
 }
 """The experiment that each main button starts."""
 _RUN_COMPARISON: Final = PageButton("press run", "Run the comparison", "primary")
+_RERUN: Final = PageButton("rerun", "With a master")
+_RERUN_TEXT: Final = (
+    "Your faults and writes run again on two designs with a master, and on one without."
+)
 _WALK: Final = PageButton("replay", "Replay stages", "primary")
 _WALK_ACTIONS: Final[dict[str, Action]] = {"previous stage": "left", "next stage": "right"}
 _RESUME: Final = PageButton("resume run", "Continue from here", "primary")
@@ -245,6 +250,10 @@ class PageClusterApp(PageApp):
         if self._lesson_list is not None:
             return lesson_list_status(self.menu)
         status = super().status(scene, offers)
+        if scene.rerun is not None:
+            buttons = main_buttons(*(PageButton(offer.id, offer.label) for offer in offers))
+            card = plain_card(RERUN_TITLE, _RERUN_TEXT)
+            return PageStatus(picture="terminal", card=card, groups=(buttons,))
         status = replace(status, picture="diagram" if self.shows_diagram else "terminal")
         if self._fast_forward is not None:
             return self._fast_forward.status(status, self.source.now)
@@ -266,13 +275,7 @@ class PageClusterApp(PageApp):
         elif any(offer.id == _RUN_COMPARISON.id for offer in offers):
             card, main = self._card(scene), [_RUN_COMPARISON]
         else:
-            card, main = self._card(scene), _main_buttons(offers)
-            if self._offers_walk(scene):
-                main.insert(-1, _WALK)
-            if self._playing_link() is not None:
-                main[-1] = _SKIP_REPLAY
-            elif self._can_play(_INTRODUCTION.id, scene):
-                main.insert(-1, _INTRODUCTION)
+            card, main = self._card(scene), self._free_play_buttons(scene, offers)
         main_ids = {button.id for button in main}
         others = [offer for offer in offers if offer.id not in main_ids]
         place: Place = "more" if self.shows_diagram else "actions"
@@ -283,6 +286,18 @@ class PageClusterApp(PageApp):
             main_buttons(*main),
         )
         return replace(status, card=card, groups=groups)
+
+    def _free_play_buttons(self, scene: Scene, offers: list[Offer]) -> list[PageButton]:
+        main = _main_buttons(offers)
+        if self._offers_walk(scene):
+            main.insert(-1, _WALK)
+        if self._playing_link() is not None:
+            main[-1] = _SKIP_REPLAY
+        elif any(offer.id == _RERUN.id for offer in offers):
+            main.insert(-1, _RERUN)
+        elif self._can_play(_INTRODUCTION.id, scene):
+            main.insert(-1, _INTRODUCTION)
+        return main
 
     def _page_notice(self, scene: Scene, notice: str) -> str:
         """Add the progress of a link to the dashboard's notice, or else announce a removal."""
@@ -329,6 +344,8 @@ class PageClusterApp(PageApp):
             super().press_button(name)
         elif name == "cluster":
             self._lesson_list = None
+        elif self.reruns.table is not None and name != "dashboard":
+            super().press_button(name)
         elif self._lesson_list is None and self.player.is_playing and name != "dashboard":
             self._press_in_experiment(name)
         elif not self._try_press_in_shared_run(name):
@@ -377,6 +394,7 @@ class PageClusterApp(PageApp):
     def _show_diagram(self, *, is_shown: bool) -> None:
         self.perform_offer("cancel")
         self._awaits_link = False
+        self.reruns.close()
         self.player.stop()
         if is_shown:
             self.walk.try_handle_action("live")

@@ -32,6 +32,7 @@ LAZY_MODULES: Final = (
     "encodings.utf_8_sig",
     "masterless.site.tutorial",
     "cluster.experiments.compare.simulated",
+    "cluster.experiments.compare.rerun_simulation",
     "tui.screens.sheets.term_sheet",
     "cluster.observe.sources.simulated_keys",
     "textual._styles_cache",

@@ -193,6 +193,8 @@ UNLISTED = {
     "SPREAD.censuses_max",
     "SPREAD.early_max",
     "SPREAD.streams_max",
+    "action_history.ACTIONS_MAX",
+    "action_history.EARLIER_WRITES_MAX",
     "fault_state.CUTS_MAX",
     "faults.DELAY_MS_MAX",
     "faults.LOST_PERCENT_MAX",

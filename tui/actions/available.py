@@ -19,7 +19,7 @@ from tui.keymap import KEYS, controls_simulation, footer_label, is_available, un
 from tui.scene import Scene
 
 _CLUSTER_ACTIONS: Final[tuple[Action, ...]] = (
-    "undo", "add", "step_mode", "freeze", "live", "replay", "talk",
+    "undo", "add", "step_mode", "freeze", "live", "replay", "rerun", "talk",
 )  # fmt: skip
 _SUBMENUS: Final[dict[Submenu, Callable[[Scene], Iterable[Offer]]]] = {
     "cut": cut_offers,
@@ -32,6 +32,10 @@ _SUBMENUS: Final[dict[Submenu, Callable[[Scene], Iterable[Offer]]]] = {
 
 def available_offers(scene: Scene, screen: ScreenName) -> list[Offer]:
     """Return the actions that are available while no prompt or submenu is open, in display order."""
+    if scene.rerun is not None:
+        shortcuts = _shortcut_offers(scene, screen, set())
+        back = Offer("back", "Return", "cluster", PressKey("back"), "esc", shortcut="back")
+        return [*(offer for offer in shortcuts if offer.shortcut == "rerun"), back]
     offers = list(_step_offers(scene, screen))
     if screen != "compare":
         for name in scene.view.nodes:

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from cluster.sim.interactive.commands import Setup, SimCommand, SimResponse
     from cluster.sim.interactive.links import ReplayLink
     from cluster.sim.stepping.steps import StepCommand, StepState
+    from cluster.values.action_history import ActionHistory
     from cluster.values.fault_actions import FaultRequest
 
 SPEEDS: Final = (0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 50.0, 100.0)
@@ -98,6 +99,7 @@ class SimSource:
         """Callback for a change of `stepping`. It runs after the step's facts were passed on."""
         self.on_finished: Callable[[KeyOperation], KeyOperation] = lambda operation: operation
         """Callback that records and annotates each finished read or write, even a replayed one."""
+        self.history: ActionHistory | None = None
         self._worker: WorkerHandle[SimCommand, SimResponse] | None = None
         self._request_lock = asyncio.Lock()
         self._on_fact: FactSink = lambda _fact: None
@@ -203,6 +205,7 @@ class SimSource:
                 self._end_pause_of_link(resumes=not isinstance(request, Rewind))
             self.now, self.events = response.now, response.events
             self.began = self.began or response.now
+            self.history = response.history or self.history
             if response.restarted:
                 self.on_again()
             for fact in response.facts:

@@ -27,6 +27,7 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND, HeldTimer, ProfileName, TimeUs
 from cluster.protocol.records.versions import join_contexts
 from cluster.values.fault_actions import FaultAction
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from cluster.values.replicas import Context, ReplicaJson, SiblingJson
 
@@ -79,6 +80,12 @@ class PlannedWrite(Struct, frozen=True):
     key: str
     value: bytes
     context: Context
+    is_ordered: bool = False
+    """Whether an experiment has ordered the write on the user's behalf."""
+
+    @property
+    def request(self) -> KeyRequest:
+        return KeyRequest("put", self.key, self.value.decode(), self.node)
 
 
 class WriterOrder(Struct, frozen=True, tag="writer"):
@@ -208,8 +215,10 @@ class DemoKeyWriter:
         side = sides[self._next_side % len(sides)]
         self._next_side += 1
         if order is None or not order.through:
-            return self._plan_write(now, copies, side, self._choose_entry_node(copies, side))
-        return self._plan_ordered_write(now, copies, sides, order)
+            write = self._plan_write(now, copies, side, self._choose_entry_node(copies, side))
+        else:
+            write = self._plan_ordered_write(now, copies, sides, order)
+        return write and replace(write, is_ordered=order is not None)
 
     def _plan_ordered_write(
         self, now: TimeUs, copies: Copies, sides: Sides, order: WriterOrder

@@ -6,20 +6,12 @@ same. After the heal, a last read shows which writes the cart still has. `cart_s
 
 from __future__ import annotations
 
-from typing import Final, Literal
-
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
+from cluster.experiments.compare.rerun import Fate
+from cluster.values.action_history import Answer
 from cluster.values.members import NodeId
-
-COMPARED_DESIGNS: Final[tuple[ArchitectureName, ...]] = ("majority", "failover", "masterless")
-"""The designs of the guided demo, in the order of its steps."""
-
-Answer = Literal["saved", "refused", "unknown"]
-"""The response that a client got to its write."""
-Fate = Literal["refused", "unknown", "lost", "kept"]
-"""The final state of a write. Only a saved write can be lost or kept."""
 
 
 class SideVisit(Struct, frozen=True):

@@ -7,6 +7,8 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Final
 
+from msgspec import json
+
 from cluster.client.demo_key.writer import (
     CONTENT_TYPE,
     REAL_PREFIX,
@@ -18,18 +20,20 @@ from cluster.client.demo_key.writer import (
     group_by_side,
 )
 from cluster.client.operations import context_headers
+from cluster.client.protocol import HttpReply
 from cluster.lab.demo import Demo
 from cluster.lab.lab_facts import LabError, OutcomeMessage
 from cluster.observe.sources.copy_poller import LOCAL_INTERVAL_S, REQUEST_TIMEOUT_S, read_local_copy
 from cluster.observe.sources.http_keys import HttpKeyStore
 from cluster.observe.sources.live import FactSink, LiveSource
 from cluster.observe.state.incident_accounts import incident_accounts
-from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.view.key_operation import KeyOperation, KeyOutcome
 from cluster.observe.view.model import ClusterView
 from cluster.runtime import clock
 from cluster.runtime.http_api.http_client import HttpApiClient, HttpApiError, key_url_path
 from cluster.runtime.http_api.routes_kv import TRACE, encode_context_header
 from cluster.runtime.tasks import TaskSet, cancel_and_wait
+from cluster.values.action_history import Answer
 from cluster.values.fault_actions import FaultAction, FaultRequest, requested_fault
 from cluster.values.hot_key import HotKey
 from cluster.values.members import Address, NodeId
@@ -38,6 +42,22 @@ RECOVERY_POLL_S: Final = 0.5
 WRITE_TIMEOUT_S: Final = 6.0
 FIRST_WRITE_S: Final = 0.1
 """Seconds for which a fault waits after a new key's first write, so that it reaches all replicas."""
+_ANSWERS: Final[dict[KeyOutcome, Answer]] = {"failed": "refused", "unknown": "unknown"}
+
+
+async def send_request(demo: Demo, operation: KeyOperation, view: ClusterView) -> KeyOperation:
+    """Send one of the user's reads or writes, and add it to the demo's history."""
+    at = clock.now()
+    finished = await HttpKeyStore().perform(operation, view)
+    demo.note_request(at, operation.request, _ANSWERS.get(finished.outcome, "saved"))
+    return finished
+
+
+def _answer_of(reply: HttpReply) -> Answer:
+    if reply.status in (200, 201):
+        return "saved"
+    is_uncertain = reply.status == 504 or json.decode(reply.body).get("may_still_land")
+    return "unknown" if is_uncertain else "refused"
 
 
 class DemoSource:
@@ -115,7 +135,7 @@ class DemoSource:
                 self.observe_key(operation.key)  # A write from a browser also chooses the key.
             if operation.key == self.writer.key and self._writes:
                 await asyncio.wait(self._writes)  # A concurrent write would leave a sibling.
-        return await HttpKeyStore().perform(operation, view)
+        return await send_request(self._demo, operation, view)
 
     async def apply_fault(self, request: FaultRequest) -> OutcomeMessage:
         """Inject or end a fault for the user."""
@@ -234,6 +254,12 @@ class DemoSource:
             return
         headers = context_headers(encode_context_header(write.context), "untyped")
         headers |= {"Content-Type": CONTENT_TYPE, TRACE: "1"}
+        at, path = clock.now(), key_url_path(write.key)
+        answer: Answer = "unknown"
         with suppress(HttpApiError):  # The Messages panel shows the outcome.
             async with HttpApiClient(address, timeout_s=WRITE_TIMEOUT_S) as client:
-                await client.send("PUT", key_url_path(write.key), body=write.value, headers=headers)
+                answer = _answer_of(
+                    await client.send("PUT", path, body=write.value, headers=headers)
+                )
+        if write.is_ordered:
+            self._demo.note_request(at, write.request, answer)

@@ -69,6 +69,7 @@ from cluster.sim.interactive.manual_requests import (
     ManualRequest,
     ManualRequests,
     ReplicaQuery,
+    RequestResult,
     stored_versions,
 )
 from cluster.sim.options import options_from_seed
@@ -78,10 +79,12 @@ from cluster.sim.stepping.gate import ActionSummary, StepRefusedError
 from cluster.sim.stepping.stepper import NODES_MAX, Stepper
 from cluster.sim.stepping.steps import StepCommand
 from cluster.sim.stepping.undo import UndoCheckpoints
-from cluster.values.fault_actions import FaultAction, Toggle, requested_fault
+from cluster.values.action_history import ActionHistory, Answer, ClusterSettings
+from cluster.values.fault_actions import FaultAction, FaultRequest, Toggle, requested_fault
 from cluster.values.fault_state import FaultRefusedError
 from cluster.values.faults import LastingFault
 from cluster.values.hot_key import NO_CLIENTS, HotKey
+from cluster.values.key_requests import KeyRequest
 from cluster.values.members import Claim, MemberState, NodeId
 
 STILL_REWINDING: Final = "a rewind is in progress; wait until it finishes"
@@ -133,7 +136,12 @@ class InteractiveSim:
         self.acts = ManualFaults(self.world, self.faults)
         self.stepper = Stepper(self.world)
         self._checkpoints = UndoCheckpoints()
-        self.requests = ManualRequests(self.world, self.stepper)
+        self.requests = ManualRequests(self.world, self.stepper, self._note_result)
+        settings = ClusterSettings(
+            setup.nodes, kind, config.profile, setup.replicas, setup.partitions
+        )
+        omission = None if setup.faults == "calm" else "schedule"
+        self.history = ActionHistory(settings, omission=omission)
         rooms = setup.rooms if kind in ("masterless", "single") else 0
         self.players = QuizClients(
             self.world, self.faults.expected, rooms, self.is_stable, setup.answers_per_s
@@ -161,6 +169,7 @@ class InteractiveSim:
             self.players,
             rotates=setup.rotate_writes,
             has_schedule=setup.background_writes,
+            on_ordered_write=self._note_request,
         )
         self.world.watchers += [self._on_fact, self.copies.on_fact]
         start_cluster(self.world, self.faults, all_names)
@@ -255,11 +264,13 @@ class InteractiveSim:
             if action.verb == "step" and not self.done and len(self.world.hosts) <= NODES_MAX:
                 # A cluster that is still forming would reject every read and write.
                 self.world.run(max(self.world.now, START + WORKLOAD_START_US))
-            return self.stepper.perform(action)
+            summary = self.stepper.perform(action)
+            self.history = self.history.with_step(self.world.now)
+            return summary
         if isinstance(action, FaultAction | Toggle):
             if self.setup.background_writes:
                 self.background.prepare_for(requested_fault(action), len(self.faults.expected))
-            return self.stepper.inject_fault(lambda: self.acts.perform(action))
+            return self.stepper.inject_fault(lambda: self._inject(action))
         if isinstance(action, WriterOrder):
             self.background.obey(action)
             return self.background.writer.key
@@ -273,6 +284,19 @@ class InteractiveSim:
         return self.stepper.start_request(
             f"{action.label} through {action.request.node}", lambda: self.requests.send(action)
         )
+
+    def _inject(self, request: FaultRequest) -> ActionSummary:
+        members = self.acts.members
+        summary = self.acts.perform(request)
+        self.history = self.history.with_fault(self.world.now, request, members, self.acts.state)
+        return summary
+
+    def _note_result(self, result: RequestResult) -> None:
+        assert result.request is not None
+        self._note_request(result.sent_at, result.request, result.answer)
+
+    def _note_request(self, at: int, request: KeyRequest, answer: Answer) -> None:
+        self.history = self.history.with_request(at, request, answer)
 
     def _undo_step(self) -> ActionSummary:
         """Return to the state before the last step. The facts and results up to that state have
@@ -483,6 +507,7 @@ class WatchSession:
         """
         self._restarted = True
         self._key_scan: SimulatedKeyScan | None = None
+        self._reported_history: ActionHistory | None = None
 
     @property
     def simulation(self) -> InteractiveSim:
@@ -582,6 +607,9 @@ class WatchSession:
         response = SimResponse(
             world.now, facts, message, error_text, restarted, lagging, world.handled, code, results
         )
+        if self.simulation.history is not self._reported_history:
+            self._reported_history = self.simulation.history
+            response = replace(response, history=self._reported_history)
         return replace(response, stepping=self.simulation.stepper.state())
 
     def _advance_simulation(self, command: AdvanceTime) -> SimResponse:

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from cluster.experiments.compare.cart_story import COMPARED_DESIGNS, CartStory
+from cluster.experiments.compare.cart_story import CartStory
+from cluster.experiments.compare.rerun import COMPARED_DESIGNS
 from masterless.site.pictures.svg import Markup, Point, centred_text, element, rectangle
 from tui.explain.cart_texts import DEFINITIONS, CartCard, cart_cards, price_text
 

@@ -19,6 +19,7 @@ from cluster.observe.view.key_inspection import KeyCopy
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
 from cluster.sim.stepping.gate import ActionSummary
+from cluster.values.action_history import ActionHistory
 from cluster.values.fault_actions import FaultRequest
 from cluster.values.hot_key import HotKey
 from talk.deck.model import Act, ClusterSpec
@@ -140,6 +141,10 @@ class ManualBackend(Protocol):
 
     async def read_replicas(self, key: str) -> tuple[KeyCopy, ...]:
         """Return the data that each node stores for a key. This method is read-only."""
+        ...
+
+    def history(self) -> ActionHistory | None:
+        """Return the faults and requests of the cues and of the user, if a cluster runs."""
         ...
 
 

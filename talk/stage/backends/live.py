@@ -23,8 +23,7 @@ from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError
 from cluster.lab.quiz_load import WorkloadOptions
 from cluster.observe.sources.copy_poller import LOCAL_INTERVAL_S, REQUEST_TIMEOUT_S
-from cluster.observe.sources.demo import DemoSource
-from cluster.observe.sources.http_keys import HttpKeyStore
+from cluster.observe.sources.demo import DemoSource, send_request
 from cluster.observe.sources.live import LiveSource
 from cluster.observe.sources.own_clusters import ClusterListing
 from cluster.observe.view.format import counted
@@ -35,6 +34,7 @@ from cluster.runtime import clock
 from cluster.runtime.http_api.http_client import HttpApiClient, HttpApiError
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.sim.stepping.gate import ActionSummary
+from cluster.values.action_history import ActionHistory
 from cluster.values.fault_actions import FaultAction, FaultRequest
 from cluster.values.hot_key import NO_CLIENTS, HotKey, parse_hot_key
 from cluster.values.key_requests import Quorums
@@ -333,10 +333,15 @@ class LiveBackend:
         """Send a read or a write to its node, and return the operation with its result."""
         name = operation.node
         address = self._demo.http_addresses_by_node().get(name) if self._demo else None
-        if address is None:
+        if self._demo is None or address is None:
             return replace(operation, outcome="failed", detail=f"{name} is not running")
         view = ClusterView(nodes={name: NodeView(name, window=address)})
-        return await (self._key_writer or HttpKeyStore()).perform(operation, view)
+        if self._key_writer is not None:
+            return await self._key_writer.perform(operation, view)
+        return await send_request(self._demo, operation, view)
+
+    def history(self) -> ActionHistory | None:
+        return self._demo.history if self._demo is not None else None
 
     async def _perform_cluster_action(self, demo: Demo, action: Act) -> ActionSummary:
         match action.verb, action.args:

@@ -30,6 +30,7 @@ from cluster.sim.interactive.session import WORKLOAD_START_US, InteractiveSim
 from cluster.sim.simulator import START
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.sim.stepping.steps import STEP_SYNTAX, parse_step
+from cluster.values.action_history import ActionHistory
 from cluster.values.fault_actions import FaultRequest
 from cluster.values.hot_key import HotKey, parse_hot_key
 from cluster.values.key_requests import Quorums
@@ -203,6 +204,9 @@ class SimulatedBackend:
         except TalkBackendError as error:
             return replace(operation, outcome="failed", detail=str(error))
 
+    def history(self) -> ActionHistory | None:
+        return self._watched.history if self._watched is not None else None
+
     def _apply_user_action(self, action: UserAction) -> ActionSummary:
         if self._watched is None:
             raise LabError(NO_CLUSTER)
@@ -369,6 +373,7 @@ class RealTimeSimBackend:
         self.apply_fault, self.send_operation = backend.apply_fault, backend.send_operation
         self.observe_key, self.read_replicas = backend.observe_key, backend.read_replicas
         self.hold_timers, self.point_clients = backend.hold_timers, backend.point_clients
+        self.history = backend.history
         self._last_ns = monotonic_ns()
 
     def label(self) -> str:

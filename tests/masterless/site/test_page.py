@@ -288,6 +288,18 @@ async def test_the_comparison_can_be_run_without_a_keyboard() -> None:
         await visit.until(lambda: visit.shows("Availability", SIZES[1]))
 
 
+async def test_the_replay_with_a_master_needs_no_keyboard() -> None:
+    async with visiting(f"{QUIET}&do=5+split+n1,n2") as visit:
+        await visit.play_until(6)
+        await visit.press("rerun")
+        await visit.until(lambda: visit.status.picture == "terminal" and visit.offers("back"))
+        assert visit.shows("master n1", SIZES[1])
+        await visit.press("rerun")
+        await visit.until(lambda: visit.shows("master n3", SIZES[1]))
+        await visit.press("back")
+        await visit.until(lambda: visit.status.picture == "diagram")
+
+
 def test_a_lesson_names_a_tab_without_its_shortcut() -> None:
     blocks = [
         b for lesson in open_lessons() for s in lesson.steps for b in (*s.text, *s.explanation)

@@ -93,6 +93,18 @@ async def test_looking_and_rejected_faults_change_nothing() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.real
+async def test_the_replay_with_a_master_has_the_actions_of_the_cues() -> None:
+    async with open_stage() as stage:
+        await stage.press(" ")
+        await stage.press("D", "M")
+        assert "write B › kill n3" in stage.terminal_text
+        await stage.press("q")
+        assert "with a master" in stage.terminal_text
+        assert stage.app.dashboard.reruns.table is None
+
+
+@pytest.mark.slow
 async def test_dashboard_can_rewind_to_before_it_was_opened() -> None:
     async with open_stage() as stage:
         before_kill = stage.talk.backend.now - 50 * MS

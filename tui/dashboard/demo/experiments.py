@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from cluster.config import MS
-from cluster.experiments.compare.cart_story import COMPARED_DESIGNS
+from cluster.experiments.compare.rerun import COMPARED_DESIGNS
 from tui.dashboard.demo import outcomes
 from tui.dashboard.demo.moves import ALL_TIMERS, Experiment, Move, Onset, Repetition, Wait
 from tui.dashboard.demo.outcomes import Outcome

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from cluster.experiments.compare.cart_story import COMPARED_DESIGNS
+from cluster.experiments.compare.rerun import COMPARED_DESIGNS
 from cluster.experiments.compare.schedules import plan_fault_schedule, retarget_plan_to_master
 from cluster.sim.workers import WorkerDiedError
 from cluster.values.members import NodeId
