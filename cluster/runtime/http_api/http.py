@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, Final, Literal, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal, Protocol, TypeVar
 from urllib.parse import parse_qsl, unquote_to_bytes
 
 import msgspec
@@ -23,7 +23,6 @@ from cluster.protocol.effects import Response
 from cluster.protocol.inputs import Request
 from cluster.protocol.messages import BroadcastItem, Refusal, RoomRequest
 from cluster.protocol.store.operations import DataRequest
-from cluster.runtime.host_faults import HostFaults
 from cluster.runtime.http_api.preconditions import (
     CONDITION_HEADERS,
     RequestPreconditions,
@@ -34,6 +33,9 @@ from cluster.values.members import EpochAndSeq, NodeId
 from cluster.values.replicas import ReplicaJson
 from cluster.values.request_errors import NOT_STORED
 from cluster.values.snapshot import DroppedMessageCount
+
+if TYPE_CHECKING:  # The site imports this module, and the browser has no LMDB.
+    from cluster.runtime.host_faults import HostFaults
 
 JSON: Final = "application/json"
 RAW: Final = "application/octet-stream"

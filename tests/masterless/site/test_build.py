@@ -33,6 +33,24 @@ def test_the_browser_gets_the_locked_version_of_each_wheel() -> None:
     assert wheels == {name: locked[name] for name in wheels}
 
 
+@pytest.mark.slow
+def test_the_page_imports_no_package_that_the_browser_lacks() -> None:
+    """This needs no Pyodide, so it fails long before a build of the site does."""
+    script = """
+import importlib, sys
+sys.modules.update(dict.fromkeys(sys.argv[1:]))
+from masterless.site.precompile import LAZY_MODULES
+from tui.screens.registry import PAINTERS
+for name in ("masterless.site.browser", *PAINTERS.values(), *LAZY_MODULES):
+    importlib.import_module(name)
+"""
+    native = ("aiohttp", "cryptography", "httptools", "lmdb", "msgpack", "plotext", "uvloop")
+    result = subprocess.run(
+        [sys.executable, "-c", script, *native], capture_output=True, text=True, check=False
+    )
+    assert result.returncode == 0, result.stderr
+
+
 def test_a_rebuild_deletes_only_its_own_unchanged_files(tmp_path: Path) -> None:
     write_site(tmp_path, {"index.html": b"1", "old/a.js": b"a", "edited.js": b"b"})
     (tmp_path / "CNAME").write_bytes(b"mine")
