@@ -78,10 +78,10 @@ async def test_packet_loss_applies_to_all_nodes_and_is_undone_without_healing_cu
         await backend.prepare(three, fresh=False, progress=quiet.append)
         view = await wait_for_reports(backend, ClusterView(), 3)
         done = await backend.perform(Act("lose", ("20%",)), quiet.append)
-        assert "20 %" in done.message
+        assert "20%" in done.message
         # The sender and the receiver each drop 11% of packets, for a total loss of 20%.
         view = await faulty(backend, view, ["11% loss"] * 3)
-        with pytest.raises(TalkBackendError, match="20 %"):
+        with pytest.raises(TalkBackendError, match="already has"):
             await backend.perform(Act("lose", ("20%",)), quiet.append)
         await backend.perform(Act("cut", ("n1", "n2")), quiet.append)
         view = await faulty(backend, view, ["11% cut loss", "11% cut loss", "11% loss"])
@@ -186,7 +186,7 @@ async def faulty(backend: LiveBackend, view: ClusterView, words: list[str]) -> C
 
 def summarize_faults(faults: tuple[str, ...]) -> str:
     """Summarize a node's network faults by their kinds and packet loss rate, such as "11% loss"."""
-    kinds = {word.split()[0] for word in faults}
+    kinds = set(re.findall(r"cut|delay|loss", " ".join(faults)))
     return " ".join(sorted(kinds | set(re.findall(r"[0-9]+%", " ".join(faults)))))
 
 
