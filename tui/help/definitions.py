@@ -277,9 +277,10 @@ TERMS: Final = (
          "The node that gives a write its version also stamps it. Version vectors order plain values, "
          "so a wrong clock loses none.",
          ("version vector",), "overview", "reference/faults"),
-    Term("tombstone", ("delete",),
+    Term("tombstone", ("delete", "purge", "purged"),
          "A marker that records a deletion, so that an outdated replica cannot bring the key back.",
-         "", ("anti-entropy", "version vector"), "key", "concepts/replication"),
+         "The nodes purge it only after every node has confirmed that it has no older value.",
+         ("anti-entropy", "version vector"), "key", "concepts/replication"),
     Term("topic", ("pub/sub", "publish", "subscribe", "broadcast"),
          "A named channel that delivers each published message to its subscribers on all nodes.",
          "", ("backpressure",), None, "applications/streams"),

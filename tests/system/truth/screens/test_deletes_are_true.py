@@ -19,6 +19,7 @@ from tui.explain.caption import deletes, explain_moment
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import pictured_story
 from tui.scene import Scene
+from tui.screens.large import screen as large
 from tui.screens.overview.screen import paint
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
@@ -83,6 +84,7 @@ def test_tombstone_outlasts_a_rebuild_and_is_purged_after_a_late_restart() -> No
     captions = [caption for caption, _ in groupby(run.shown)]
     assert captions[-3::2] == [STAYS, PURGED]
     assert run.drawn_cards()["n3"] == ["tombstone", "purged"]
+    assert "no tombstone" in "".join(large.paint(run.scene, 120, 36).lines())
     assert {"purged", "card: purged", "card: stores"} <= check.judged.keys()
     assert "DATA LOSS" not in run.states
 
