@@ -6,19 +6,15 @@ The faults exist inside the process. They never fill a file system or set the ma
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import msgspec
 
 from cluster.config import MS
 from cluster.protocol.store.ring import partition_of
 from cluster.runtime.network.faults import FaultError
 from cluster.runtime.options import NodeOptions
+from cluster.runtime.storage.store import Store
 from cluster.values.fault_amounts import describe_setting, is_in_range
 from cluster.values.faults import FAULTS, ActiveFaultDescriptions, FaultKind
-
-if TYPE_CHECKING:  # The site imports the HTTP routes in a browser, which has no LMDB.
-    from cluster.runtime.storage.store import Store
 
 
 class HostFaults:
