@@ -53,14 +53,14 @@ def page_diagram(scene: Scene) -> ClusterDiagram:
 
 
 def with_hint_notes(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
-    """Mark each running replica that also keeps a hint."""
+    """Mark each running replica that also keeps a hint, unless its note explains a merge."""
     copies = followed_copies(scene).nodes
 
     def marked(node: NodeBox) -> NodeBox:
         copy = copies.get(NodeId(node.name))
         if copy is None or node.stored is None or copy.last_known:
             return node
-        if not (copy.is_replica and copy.hints_for):
+        if not (copy.is_replica and copy.hints_for) or copy.subtotals or copy.discarded:
             return node
         notes = f"+ hint for {' '.join(copy.hints_for)}", "+ hints"
         return node._replace(stored=node.stored._replace(notes=notes, note_role="warn"))

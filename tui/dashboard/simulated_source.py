@@ -119,7 +119,7 @@ class SimSource:
 
         Raises SimError if the simulation process dies.
         """
-        from cluster.sim.interactive.commands import AdvanceTime, ObserveKey, Replay, SimResponse
+        from cluster.sim.interactive.commands import AdvanceTime, Replay, SimResponse
 
         self._on_fact = sink
         try:
@@ -135,9 +135,7 @@ class SimSource:
                 await asyncio.sleep(REWIND_PAUSE_S if self.rewinding_to else SLICE_S)
                 now = perf_counter_ns()
                 elapsed_ns, last = now - last, now
-                if self._key_to_observe:
-                    key, self._key_to_observe = self._key_to_observe, ""
-                    await self._request(ObserveKey(key))
+                await self._send_key_to_observe()
                 if self.rewinding_to:
                     await self._send_next_rewind_request()
                     last = perf_counter_ns()
@@ -335,6 +333,7 @@ class SimSource:
         number = self._request_number
         future = self._results[number] = asyncio.get_running_loop().create_future()
         try:
+            await self._send_key_to_observe()  # The trace of an update begins at once.
             response = await self._send_command_shielded(ManualRequest(number, operation.request))
             if response.refused:
                 return replace(operation, outcome="failed", detail=response.refused)
@@ -361,6 +360,13 @@ class SimSource:
     def observe_key(self, key: str) -> None:
         """Report what each node stores for a key that the user has chosen."""
         self._key_to_observe = key
+
+    async def _send_key_to_observe(self) -> None:
+        from cluster.sim.interactive.commands import ObserveKey
+
+        if self._key_to_observe:
+            key, self._key_to_observe = self._key_to_observe, ""
+            await self._send_command_shielded(ObserveKey(key))
 
     async def read_replicas(self, key: str, nodes: tuple[NodeId, ...]) -> tuple[KeyCopy, ...]:
         """Return what the nodes store under a key, without affecting the simulation."""

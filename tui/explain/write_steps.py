@@ -115,10 +115,13 @@ def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
     sent = row.fact.payload
     if named and isinstance(sent, MessageSent) and sent.kind == "forward":
         labels = (*row.labels, diagram.written)  # The value alone would look like a copy.
-    is_refusal = isinstance(sent, OperationFinished) and sent.outcome == "not written"
-    if is_refusal and not diagram.written:
+    if (
+        isinstance(sent, OperationFinished)
+        and sent.outcome == "not written"
+        and not diagram.written
+    ):
         # Only the earlier value is on the screen, and it must not seem to be the refused one.
-        labels = ("new value refused", "put refused", *labels)
+        labels = ("new value refused", f"{sent.kind} refused", *labels)
     step = Step(
         (Link(row.source, row.target, row.ending),),
         labels,

@@ -356,7 +356,11 @@ class _OperationRowBuilder:
     def _request_row(self, fact: Fact, request: OperationStarted) -> SequenceRow:
         labels = operation_label_variants(request.kind, key_label(request))
         named = with_value((f"{labels[0]} =", request.kind), self._values.written)
-        if request.kind in ("update", "delete"):
+        if request.kind == "update" and not self._values.update:
+            # Only the result of the update is known, and its client didn't send that value.
+            results = f"{labels[0]} →", f"{key_label(request)} →"
+            labels, named = (*with_value(results, self._values.written), *labels), ()
+        elif request.kind in ("update", "delete"):
             labels, named = self._values.update or labels, ()
         elif named:
             labels = (*named, request.kind)

@@ -157,7 +157,12 @@ def _paint_columns(
 
 def _paint_outcomes(frame: Frame, scene: Scene, writes: Sequence[KeyWrite], box: Box) -> None:
     answered = [
-        AnsweredWrite(write.value, write.result.outcome if write.result is not None else "", _SAVED)
+        AnsweredWrite(
+            write.value,
+            write.result.outcome if write.result is not None else "",
+            _SAVED,
+            write.version_id,
+        )
         for write in writes
     ]
     paint_outcomes(frame, scene, answered, box)
