@@ -12,7 +12,9 @@ from __future__ import annotations
 
 from typing import Final, Literal, NamedTuple
 
+from cluster.observe.details.short_values import shortened, sibling_texts
 from cluster.observe.view.text_width import pad_to_width, text_width
+from cluster.values.replicas import TOMBSTONE
 from tui.draw.frame import CONTROL_REPLACEMENTS, CellStyle, ClickRegion, ColourRole, Frame
 from tui.draw.panel import Box, first_fitting, fit
 
@@ -226,11 +228,9 @@ def _value_text(stored: StoredValue, width: int, *, shows_role: bool) -> str:
         if stored.kind == "purged":  # Without its note, the placeholder would look like a value.
             return first_fitting([stored.placeholder * (not shows_role), *stored.notes], width)
         return first_fitting([stored.placeholder, "none"], width)
-    text = values[0]
+    text = shortened(TOMBSTONE, width=width) if values[0] == TOMBSTONE else values[0]
     if len(values) > 1:
-        count = len(values)
-        variants = [" / ".join(values), "/".join(values), f"{count} values", f"{count} vals"]
-        text = first_fitting(variants, width)
+        text = first_fitting(sibling_texts(values), width)
     if stored.kind == "unconfirmed":
         return f"{fit(text, width - 1)}?"
     if shows_role and stored.kind == "hint":

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final
 
@@ -12,16 +13,28 @@ from cluster.values.replicas import TOMBSTONE
 
 VALUE_CHARS_MAX: Final = 16
 """Maximum number of cells of a key or a value in a caption."""
-_DELETED: Final = "deleted"
+_TOMBSTONE_NAMES: Final = ("deleted", "del")
 
 
 def shortened(text: str, among: tuple[str, ...] = (), width: int = VALUE_CHARS_MAX) -> str:
     """Return a name of at most `width` cells for a text, which no other text in `among` gets."""
     if text_width(text) <= width:
         return text
-    if text == TOMBSTONE and width >= len(_DELETED) and _DELETED not in among:
-        return _DELETED
+    for word in _TOMBSTONE_NAMES if text == TOMBSTONE else ():
+        if len(word) <= width and word not in among:
+            return word
     return _short_names(among if text in among else (*among, text), width)[text]
+
+
+def sibling_texts(values: Sequence[str]) -> list[str]:
+    """Return the variants of a card's text for several siblings, longest first."""
+    texts, count = [" / ".join(values), "/".join(values)], len(values)
+    if TOMBSTONE not in values:
+        return [*texts, f"{count} values", f"{count} vals"]
+    for word in _TOMBSTONE_NAMES:
+        renamed = (word if value == TOMBSTONE else value for value in values)
+        texts.append("/".join(renamed))
+    return [*texts, f"{count} siblings", f"{count} sibs"]
 
 
 @lru_cache(maxsize=32)

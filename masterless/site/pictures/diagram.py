@@ -9,7 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from cluster.observe.details.short_values import shortened
 from cluster.observe.view.format import counted
+from cluster.values.replicas import TOMBSTONE
 from masterless.site.pictures.client_drawing import draw_client
 from masterless.site.pictures.geometry import (
     BAND_WIDTH,
@@ -29,6 +31,7 @@ from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.node_box import NodeBox, StoredValue
 from tui.draw.panel import first_fitting
 
+_SIBLING_COLUMNS: Final = 4
 _NOTE_COLUMNS: Final = 13
 _SIBLINGS_MAX: Final = 3
 
@@ -105,14 +108,17 @@ def _stored_value(stored: StoredValue, caption: str) -> Iterator[Markup]:
     room = CARD_WIDTH - 6
     if stored.placeholder:
         yield rectangle(Point(0, 2), room - 2, 20, corner=6, style="gap")
-        yield centred_text(stored.placeholder, Point(0, 2), size=13, width=room, style="note bad")
+        gap_style = "note purged" if stored.kind == "purged" else "note bad"
+        yield centred_text(stored.placeholder, Point(0, 2), size=13, width=room, style=gap_style)
     for index, value in enumerate(values):
         width = room / len(values)
         at = Point(width * (index + 0.5) - room / 2, 2)
+        is_narrow_tombstone = value == TOMBSTONE and len(values) > 1
+        text = shortened(value, values, _SIBLING_COLUMNS) if is_narrow_tombstone else value
         yield element(
             "g",
             rectangle(at, width - 2, 20, corner=6),
-            centred_text(value, at, size=16, width=width - 4),
+            centred_text(text, at, size=16, width=width - 4),
             class_=f"value {style}",
             data_id=f"{index} {value}",
         )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.observe.details.short_values import shortened
+from cluster.observe.details.short_values import shortened, sibling_texts
 from cluster.observe.view.text_width import text_width
 
 
@@ -20,3 +20,13 @@ def test_values_that_begin_alike_are_named_by_their_difference() -> None:
     values = '{"item": "milk", "qty": 2}', '{"item": "milk", "qty": 9}'
     assert [shortened(value, values, 10) for value in values] == ['…"qty": 2}', '…"qty": 9}']
     assert shortened(values[0], (), 10) == '{"item": …'
+
+
+def test_tombstone_gets_a_shorter_word_that_no_value_has() -> None:
+    assert [shortened("tombstone", (), width) for width in (9, 8, 4)] == [
+        "tombstone",
+        "deleted",
+        "del",
+    ]
+    assert shortened("tombstone", ("deleted",), 8) == "del"
+    assert sibling_texts(("tombstone", "hiss"))[2:5] == ["deleted/hiss", "del/hiss", "2 siblings"]
