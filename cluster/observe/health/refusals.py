@@ -29,6 +29,10 @@ STALE_US: Final = 2_000_000
 """Microseconds without new results after which the workload is ignored."""
 TRIED_LEAST: Final = 5
 """Minimum number of operations from which a success rate counts as low."""
+_ROOM_EXPIRY_US: Final = 3 * DEMO.rooms.tick_us
+"""Time after its timeout within which a room call fails. A node expires calls only on a tick, which
+can be late. A resumed node starts all the calls that waited in its sockets at the moment of its return.
+"""
 
 
 class MeasuredFailures(NamedTuple):
@@ -152,10 +156,9 @@ def _last_leftover_at(view: ClusterView, service: RequestService) -> int:
                 return 0
             if belief.state is MemberState.ALIVE:
                 returned_at = max(returned_at, belief.since)
-    timeout_us = (
-        DEMO.rooms.call_timeout_us if service == "rooms" else DEMO.data.operation_timeout_us
-    )
-    return returned_at + timeout_us
+    if service == "rooms":
+        return returned_at + DEMO.rooms.call_timeout_us + _ROOM_EXPIRY_US
+    return returned_at + DEMO.data.operation_timeout_us
 
 
 def _current_tallies(view: ClusterView, now: int) -> list[OperationOutcomeCounts]:

@@ -156,6 +156,23 @@ def test_overloaded_rooms_raise_their_own_alarm() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("delay_s", "alarms"), [(0.05, []), (1, ["room-calls-fail"])])
+def test_room_calls_raise_an_alarm_only_if_they_began_after_a_pause(delay_s, alarms) -> None:
+    world = formed()
+    home = world.call("n1", RoomRequest("lobby", "open")).node
+    entry = next(name for name in world.hosts if name != home)
+    stall(world, [entry], 8)
+    world.run(delay_s)
+    world.hosts[home].node.rooms._on_remote_call = lambda *_call: None
+    calls = [world.ask(entry, RoomRequest("lobby", "open")) for _ in range(10)]
+    world.run(6)
+    assert {world.replies[call].error for call in calls} == {"unknown"}
+    report = build_status(inspected(world), world.now)
+    assert [each.subcode for each in report.reasons] == alarms
+    assert alarms or "requests-failed" in [each.word for each in report.notices]
+
+
+@pytest.mark.slow
 def test_messages_keeps_the_latest_failed_request_after_it_has_left_the_trace() -> None:
     world = formed()
     write_carelessly(world, "n1")
