@@ -74,15 +74,9 @@ def hint_outcome_texts(incidents: Sequence[Incident], scope: str = "") -> list[s
     `scope` follows each count, as in "3 hints for n4".
     """
     bound = _at_least(any(each.lacks_witnesses for each in incidents))
-
-    def hints(count: int) -> str:
-        return f"{bound}{counted(count, 'hint')} {scope}".rstrip()
-
-    stored = sum(i.stage("hints").count for i in incidents if not i.removed and not i.sides)
     delivered = sum(i.stage("returned").count for i in incidents)
-    if 0 < delivered < stored:  # The remaining hints are on a node that is down or was wiped.
-        return [f"{delivered:,} of {hints(stored)} delivered"]
-    return [f"{hints(delivered)} delivered"] if delivered else []
+    hints = f"{bound}{counted(delivered, 'hint')} {scope}".rstrip()
+    return [f"{hints} delivered"] if delivered else []
 
 
 def _rerouted_hints_text(incident: Incident) -> str:

@@ -96,9 +96,7 @@ def drawn_values(run: ScenarioRun, seen: Observation) -> Faults:
             if name not in disks or any(each != disks for each in history):
                 continue
             is_called_old = notes[0] in ("outdated", "old", "old hint")
-            if notes[0] in ("temporary", "leftover", "spare") and _is_superseded(
-                disks[name], disks
-            ):
+            if notes[0] in ("temporary", "temp") and _is_superseded(disks[name], disks):
                 is_called_old = _is_leftover(run, name)
             if notes[0] in ("last saved", "saved", "unconfirmed", "unacked"):
                 continue  # The disks don't record what the clients were told.

@@ -103,7 +103,7 @@ def _shorter_notes(copy: NodeCopy) -> tuple[str, ...]:
     if copy.caught_up:
         return ("arrived",)
     if not copy.is_replica:
-        return "leftover", "spare"
+        return ("temp",)
     if copy.clock_offset_us:
         offset = offset_text(copy.clock_offset_us)
         return f"time {offset}", offset
