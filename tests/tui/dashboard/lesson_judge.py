@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 
 from cluster.protocol.messages import GetRequest, PutRequest
-from cluster.protocol.store.ring import key_hash, partition_of
+from cluster.protocol.store.ring import key_hash, members_by_score, partition_of
 from tests.system.truth.judges.picture_judge import purpose_of
 from tests.system.truth.runs.wiretap import values_of
 from tests.tui.dashboard.obedient_reader import ReaderRun, simulated_carts
@@ -61,6 +61,7 @@ class LessonJudge:
         self._owners_before_join = self._owners_before_removal = self._owners()
         self._claims = {
             "hash": (r"(\S+) lands at (\d+)%", self._is_hash),
+            "ranking": (r"ranks the nodes\. The top (\d) (?:are|store)", self._are_top_nodes),
             "write": (r"A client (?:sent|wrote) (\w+)(?:\. The arrows| to n\d, the coordinator)", self._all_store),
             "read": (r"(n\d) asked the replicas (n\d) and (n\d), and the client got (\w+)", self._was_read),
             "detection": (r"(n\d) was killed(?:\. It stopped|, and the other nodes have declared)", self._is_dead),
@@ -68,7 +69,7 @@ class LessonJudge:
             "handoff": (r"(n\d) is back, and received (\w+) from (n\d)'s hint", self._got_hint),
             "quorum": (r"The cluster saved (\w+) without (n\d)", self._is_saved_without),
             "replication": (r"(n\d) is back, and stores (\w+), like", self._is_copied),
-            "one side": (r"One side saved (\w+)\. (n\d) keeps a hint for (n\d).* (n\d) keeps (?:one|the hint) for (n\d)", self._is_on_one_side),
+            "one side": (r"One side saved (\w+)\W.* the replica (n\d), (?:so the fallback node|and as a hint on) (n\d)", self._is_on_one_side),
             "stale read": (r"got the old (\w+), although (\w+) was", self._was_stale),
             "conflict": (r"different values: (\w+) and (\w+)", self._are_apart),
             "siblings": (r"[Ee]ach replica kept both (\w+) and (\w+)", self._all_store),
@@ -82,9 +83,9 @@ class LessonJudge:
             "fewer replicas": (r"(n\d) stays dead\W+(?:It stored|so) (\d+) of the (\d+) partitions", self._owns),
             "rebuild": (r"(n\d) was removed from the ring.*The cart is now on ([^.]+)\.", self._is_replaced),
             "return": (r"(n\d) is a member again, and has copied", self._has_returned),
-            "join": (r"Of (?:the )?(\d+) replicas(?: \(.*\))?, (\d+) moved to (n\d)(?:, and (\d+))?", self._have_moved),
+            "join": (r"(n\d) joined, and received (\d+) of the (\d+) replicas", self._has_gained),
             "moves": (r"(\d+) of the (\d+) replicas stayed", self._have_stayed),
-            "version vector": (r"(?:(\w+) has (n\d):(\d+): it has seen|(n\d):(\d+) means that (\w+) has)", self._has_seen),
+            "version vector": (r"(\w+) and (\w+) have each seen a write that the other hasn't", self._are_concurrent),
             "majority": (r"the small side has no .* so it refuses all", self._is_refused_by_majority),
             "failover": (r"(?:heal discarded|master's data, although) (\w+)", self._is_lost_by_failover),
             "masterless": (r"the heal kept (?:both )?(\w+) and (\w+)", self._are_kept_by_masterless),
@@ -136,6 +137,12 @@ class LessonJudge:
         is_followed = key.encode() == self.run.wiretap.key
         return is_followed and abs(key_hash(key.encode()) / 2**32 * 100 - int(percent)) < 1
 
+    def _are_top_nodes(self, count: str) -> bool:
+        partition = partition_of(self.run.wiretap.key, self.run.world.config.ring.partitions)
+        return (
+            set(members_by_score(partition, list(self._nodes()))[: int(count)]) == self._replicas()
+        )
+
     def _latest_read(self):
         calls, key = reversed(self.run.wiretap.calls), self.run.wiretap.key
         return next(c for c in calls if isinstance(c.request, GetRequest) and c.request.key == key)
@@ -171,13 +178,11 @@ class LessonJudge:
     def _is_copied(self, node: str, value: str) -> bool:
         return self._holders(value) > {node}
 
-    def _is_on_one_side(self, value: str, *nodes: str) -> bool:
-        holders, targets = set(nodes[::2]), set(nodes[1::2])
-        pairs = zip(nodes[::2], nodes[1::2], strict=True)
-        has_hints = all(self._nodes()[one].hints.count_for_target(other) for one, other in pairs)
-        return (
-            has_hints and self._holders(value) == holders and self._replicas() - holders == targets
-        )
+    def _is_on_one_side(self, value: str, replica: str, fallback: str) -> bool:
+        hints = self._nodes()[fallback].hints
+        has_hint = any(hints.count_for_target(name) for name in self._replicas())
+        is_placed = self._replicas() & {replica, fallback} == {replica}
+        return has_hint and is_placed and self._holders(value) == {replica, fallback}
 
     def _are_apart(self, one: str, other: str) -> bool:
         ones, others = self._holders(one), self._holders(other)
@@ -222,20 +227,16 @@ class LessonJudge:
         owners = self._owners()
         return (int(count), int(total)) == (sum(name == node for _, name in owners), len(owners))
 
-    def _have_moved(self, total: str, count: str, node: str, others: str | None) -> bool:
-        moved = len(self._owners() - self._owners_before_join)
-        return self._has_gained(node, count, total) and moved == int(count) + int(others or 0)
-
     def _have_stayed(self, count: str, total: str) -> bool:
         owners = self._owners()
         return (int(count), int(total)) == (len(owners & self._owners_before_join), len(owners))
 
-    def _has_seen(self, *groups: str | None) -> bool:
-        """Count the cart's writes that the clients have sent through a node."""
-        node, count = groups[1:3] if groups[0] else groups[3:5]
+    def _are_concurrent(self, *values: str) -> bool:
+        """Return whether the last two writes went through different nodes, and both remain."""
         calls, key = self.run.wiretap.calls, self.run.wiretap.key
-        puts = [each for each in calls if isinstance(each.request, PutRequest)]
-        return sum(each.request.key == key and each.node == node for each in puts) == int(count)
+        puts = [c for c in calls if isinstance(c.request, PutRequest) and c.request.key == key][-2:]
+        is_latest = {each.request.value.decode() for each in puts} == set(values)
+        return is_latest and puts[0].node != puts[1].node and self._all_store(*values)
 
     def _story(self, design: str):
         return next(each for each in simulated_carts() if each.design == design)

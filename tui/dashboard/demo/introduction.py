@@ -46,13 +46,22 @@ _HASHED: Final = Outcome(
         "A key's hash gives it a position on this ring. {at.key} lands at {at.position}.",
     ),
     rules=(
-        "Each slice, called a partition, ranks the nodes. The top {at.replica_count} that have room are the replicas of its keys.",
+        "Each slice, called a partition, ranks the nodes. The top {at.replica_count} are the replicas of its keys.",
         "Each slice, called a partition, ranks the nodes. The top {at.replica_count} store its keys.",
     ),
     term="partition",
     site_events="{at.key} is a key. Its hash, a number computed from its name, puts it in the marked slice of the ring.",
-    site_rule="Each slice, called a partition, ranks the nodes by a hash. The top {at.replica_count} with room store a replica (a copy). Any node can compute that.",
+    site_rule="Each slice, called a partition, ranks the nodes by a hash. The top {at.replica_count} store a replica (a copy). Any node can compute that.",
 )
+_HASHED_WITH_LIMIT: Final = replace(
+    _HASHED,
+    rules=(
+        "Each slice, or partition, ranks the nodes. The top {at.replica_count} with room store its keys.",
+    ),
+    site_rule="",
+    has_happened=Situation.skips_full_node,
+)
+"""The default cluster skips no node for the demo's key, but a cluster of another size can."""
 _WROTE: Final = (
     "A client sent {at.value} to {at.writer}, the coordinator of the write and itself a replica. Read the arrows from top to bottom.",
     "A client sent {at.value} to {at.writer}, the coordinator of the write and itself a replica.",
@@ -120,7 +129,7 @@ _MASTERLESS: Final = Experiment(
             offers=("see the ring",),
             focus=("ring", "ranking"),
             picture=StepPicture(marks_hash=True),
-            outcomes=(_HASHED,),
+            outcomes=(replace(_HASHED, special_case=_HASHED_WITH_LIMIT),),
         ),
         _WRITE,
         Move(operation="read", offers=("read {at.key}",), outcomes=(_READ, *OTHER_READS)),

@@ -215,8 +215,8 @@ SPLIT: Final = Outcome(
 SAVED_WITH_HINTS: Final = Outcome(
     headline="One side accepts {at.value}",
     events=(
-        "One side saved {at.value}. {at.fallback_hint.holder} keeps a hint for {at.fallback_hint.target}. No other fallback node is in reach, so {at.replica_hint.holder} keeps the hint for {at.replica_hint.target}.",
-        "One side saved {at.value}. {at.fallback_hint.holder} keeps a hint for {at.fallback_hint.target}, and {at.replica_hint.holder} keeps one for {at.replica_hint.target}.",
+        "One side saved {at.value}. It can reach only the replica {at.replica_hint.holder}, so the fallback node {at.fallback_hint.holder} keeps the second copy, as a hint.",
+        "One side saved {at.value}: on the replica {at.replica_hint.holder}, and as a hint on {at.fallback_hint.holder}.",
     ),
     rules=(
         "Availability: a side with {at.quorum} nodes can save a write, even if only one of them is a replica of the key.",
@@ -292,11 +292,11 @@ SIBLINGS_READ: Final = Outcome(
 SIBLINGS_TRACED: Final = Outcome(
     headline="Neither had seen the other",
     events=(
-        "Each value has a counter per node. {at.sibling_counter.value} has {at.sibling_counter.node}:{at.sibling_counter.writes}: it has seen {at.sibling_counter.writes} writes through {at.sibling_counter.node} since the cluster started.",
-        "{at.sibling_counter.node}:{at.sibling_counter.writes} means that {at.sibling_counter.value} has seen {at.sibling_counter.writes} writes through {at.sibling_counter.node} since the start.",
+        "Each value counts the writes that it has seen, per node. {at.value} have each seen a write that the other hasn't.",
+        "{at.value} have each seen a write that the other hasn't.",
     ),
     rules=(
-        "Version vector: these counters show that each value has a write that the other hasn't seen, so both must stay.",
+        "Version vector: these counters show that neither value is newer, so both must stay.",
         "Version vector: each value is ahead in one counter, so neither is newer.",
     ),
     term="Version vector",
@@ -444,12 +444,12 @@ RETURNED: Final = Outcome(
 JOINED: Final = Outcome(
     headline="{at.newcomer} has joined",
     events=(
-        "{at.newcomer} joined. Of the {at.ring_replica_count} replicas ({at.replica_count} for each of the {at.partition_count} partitions), {at.moves}.",
-        "{at.newcomer} joined. Of {at.ring_replica_count} replicas, {at.moves}.",
+        "{at.newcomer} joined, and received {at.received_count} of the {at.ring_replica_count} replicas ({at.replica_count} for each of the {at.partition_count} partitions).",
+        "{at.newcomer} joined, and received {at.received_count} of the {at.ring_replica_count} replicas.",
     ),
     rules=(
-        "Rebalancing: a new node takes its share. The average load falls, so a node far above it gives a partition away.",
-        "Rebalancing: a new node takes its share, and no node may store too much.",
+        "Rebalancing: a new node takes its share of the replicas from the other nodes.",
+        "Rebalancing: a new node takes its share of the replicas.",
     ),
     term="Rebalancing",
     has_happened=lambda at: at.join is not None,
@@ -529,12 +529,12 @@ MASTERLESS: Final = Outcome(
         "Without a master, both sides saved a write, and the heal kept {at.carts[masterless].large.value} and {at.carts[masterless].small.value}.",
     ),
     rules=(
-        "The price: an old read, and values to merge. A read needs one replica, and a fallback node can answer as well.",
+        "The price: an old read, and values to merge. On the small side, a fallback node gave one of the read's 2 answers.",
         "The price: outdated reads, and two values that a client must merge.",
     ),
     term="The price",
     has_happened=_is_kept_as_sibling,
-    site_rule="The price: an old read, and values to merge. A read needs one replica, and a node that isn't a replica can answer as well.",
+    site_rule="The price: an old read, and values to merge. On the small side, a node that isn't a replica gave one of the read's 2 answers.",
 )
 CHOICE: Final = Outcome(
     headline="Every design gives something up",

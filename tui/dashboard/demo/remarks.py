@@ -10,10 +10,11 @@ from cluster.config import SECOND
 from cluster.observe.state.assessment import assess
 from cluster.observe.view.format import capitalized, joined, with_verb
 from tui.dashboard.demo.progress import Progress, Run
+from tui.explain.chapters import cluster_time_us
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
 
-_END_REASON_US: Final = 20 * SECOND
+_END_REASON_US: Final = 8 * SECOND
 """Time for which the strip says why a run ended early."""
 
 
@@ -71,7 +72,7 @@ def countdown_texts(scene: Scene) -> tuple[str, ...]:
 
 def note_texts(scene: Scene, run: Run) -> tuple[str, ...]:
     """Explain a run's early end, above the full dashboard."""
-    if run.end_reason and scene.now < run.ended_at + _END_REASON_US:
+    if run.end_reason and scene.now < run.ended_at + cluster_time_us(scene, _END_REASON_US):
         sentence = f"{run.subject} ended, because {run.end_reason}."
         return sentence, f"Ended: {run.end_reason}."
     return ()

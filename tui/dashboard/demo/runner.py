@@ -174,8 +174,6 @@ class ExperimentRunner:
         if self.progress.active_run is not None:
             run.end_reason, run.ended_at = reason, self._feed.live_time()
             run.keeps_hold = run.watch.has_faults
-            noun = "introduction" if run.is_introduction else "experiment"
-            self._state.queue_notice(f"The {noun} has ended, because {reason}.")
         run.keeps_hold = run.keeps_hold and keeps_hold
         run.phase = "ended"
         self._state.request_repaint()

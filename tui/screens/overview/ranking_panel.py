@@ -16,8 +16,8 @@ from tui.screens.ring.hash_marks import hashed_location
 _EXPLANATIONS: Final = (
     "Any node can compute a score: hash(partition, node).",
     "A fallback node stands in if a replica is down.",
-    "A node without room, at its load limit, is skipped.",
 )
+_LOAD_LIMIT: Final = "A node without room, at its load limit, is skipped."
 
 
 def ranking_of_step(scene: Scene) -> Ranking | None:
@@ -31,7 +31,8 @@ def ranking_of_step(scene: Scene) -> Ranking | None:
 def paint_ranking_panel(frame: Frame, scene: Scene, box: Box, ranking: Ranking) -> None:
     """Draw a bar for each node, and the explanations below the bars."""
     inner = paint_panel(frame, box, "The ranking of the cart's partition")
-    lines = [line for each in _EXPLANATIONS for line in wrap(each, inner.width)]
+    sentences = (*_EXPLANATIONS, _LOAD_LIMIT) if ranking.nodes_with("skipped") else _EXPLANATIONS
+    lines = [line for each in sentences for line in wrap(each, inner.width)]
     bar_rows = min(len(ranking.scores), inner.height - len(lines))
     margin = int(inner.height >= bar_rows + len(lines) + 2)
     bars, below = inner.split_top(margin)[1].split_top(bar_rows)

@@ -117,7 +117,9 @@ def _paint_lines(frame: Frame, lines: list[str], role: ColourRole, box: Box) -> 
 def _rule_text(partition: int, rankings: tuple[_Ranking, _Ranking]) -> str:
     count = len(rankings[-1].replicas)
     winners, store = ("the top node", "stores") if count == 1 else (f"the top {count}", "store")
-    rule = f"Each partition ranks the nodes by a hash. {capitalized(winners)} with room {store} it."
+    if any(ranking.has_skipped_node for ranking in rankings):
+        winners += " with room"
+    rule = f"Each partition ranks the nodes by a hash. {capitalized(winners)} {store} it."
     return f"{rule} Here, {KEY_MARK} is partition {partition}:"
 
 

@@ -58,7 +58,10 @@ async def test_removal_that_is_not_held_has_a_countdown_and_ends_the_experiment(
     await run.wait(1)
     await check_countdown(run)
     await run.wait(2)
-    assert "ended, because n1 left the ring" in run.text
+    assert "ended, because n1 left the ring" in run.strip
+    assert "ended" not in run.dashboard.state.notice
+    await run.wait(8)
+    assert "ended, because" not in run.text
 
 
 @pytest.mark.long
