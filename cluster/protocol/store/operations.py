@@ -31,6 +31,7 @@ from cluster.protocol.messages import (
     WriteResponse,
 )
 from cluster.protocol.outbox import Outbox
+from cluster.protocol.records.typed_records import merged_crdt_state
 from cluster.protocol.records.versions import EMPTY, Versions
 from cluster.values.key_names import format_key, name_to_report
 from cluster.values.members import NOBODY, NodeId
@@ -385,6 +386,8 @@ class OpenOperations:
                 )
         if op.traced:
             live_siblings = sum(1 for s in op.versions.siblings if s.value is not None)
+            if live_siblings > 1 and merged_crdt_state(op.versions) is not None:
+                live_siblings = 1  # A client gets the merge of a typed value's siblings.
             self._out.emit(
                 OperationFinished(
                     op.number,

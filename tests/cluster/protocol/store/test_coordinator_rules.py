@@ -7,7 +7,7 @@ from unittest.mock import ANY
 import pytest
 from msgspec.structs import replace
 
-from cluster.config import MS, SECOND
+from cluster.config import DEMO, MS, SECOND
 from cluster.facts.node import OperationFinished, OperationStarted
 from cluster.protocol.inputs import ForgetCommand
 from cluster.protocol.messages import (
@@ -28,7 +28,7 @@ from cluster.protocol.messages import (
 )
 from cluster.protocol.records.crdt import CounterAdd, RegisterSet, SetAdd, SetRemove
 from cluster.protocol.records.typed_records import apply_crdt_update, type_and_value
-from cluster.protocol.records.versions import EMPTY
+from cluster.protocol.records.versions import EMPTY, merge
 from cluster.protocol.store.conditions import check_precondition
 from cluster.protocol.store.operations import REQUESTED_TRACES_PER_S, ReplyTo
 from tests.support.scripted import DEAD, DELETED, KEY, KEY2, NEW, OLD, A, B, C, D, E, ScriptedNode
@@ -186,6 +186,16 @@ def test_client_decides_whether_a_delete_or_an_update_is_traced(write, trace):
     node = ScriptedNode(observe={"traced_messages_per_s": 0}) if trace else ScriptedNode()
     node.ask(replace(write, trace=trace))
     assert len(node.facts(OperationStarted)) == int(trace)
+
+
+def test_trace_counts_the_siblings_of_a_counter_as_one_value():
+    node = ScriptedNode()
+    sides = (
+        apply_crdt_update(EMPTY, actor, CounterAdd(1), 1, DEMO.data) for actor in ("a.1", "b.1")
+    )
+    node.store(merge(*sides))
+    node.ask(GetRequest(KEY, r=1))
+    assert [each.siblings for each in node.facts(OperationFinished)] == [1]
 
 
 def test_trace_reports_the_outcome_and_the_live_siblings():
