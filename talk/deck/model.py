@@ -177,6 +177,10 @@ class CueTrigger(Struct, frozen=True):
     predicate: Predicate | None = None
 
 
+BEGIN: Final = "begin"
+"""The verb before a request whose response the cue doesn't wait for."""
+
+
 class Act(Struct, frozen=True, tag="act", dict=True):
     """A scripted action on the cluster, such as `kill n4`. `verb` is a key of
     `talk.deck.vocabulary.VERBS`, or the verb of a request.
@@ -199,6 +203,8 @@ class Act(Struct, frozen=True, tag="act", dict=True):
     @cached_property
     def request(self) -> KeyRequest | None:
         """The request for a key that the action sends, or None for any other action."""
+        if self.verb == BEGIN:
+            return parse_request(" ".join(self.args))
         is_request = self.verb in REQUEST_VERBS and has_route(self.command_text)
         return parse_request(self.command_text) if is_request else None
 

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from cluster.sim.stepping.steps import MESSAGE_KINDS, STEP_SYNTAX
 from talk.deck.markdown import join_lines
 from talk.deck.model import (
+    BEGIN,
     Act,
     Block,
     Cue,
@@ -251,8 +252,10 @@ def _check_slide(slide: Slide, *, is_first: bool) -> None:
         if cue.trigger.kind != "key" or not isinstance(cue.steps[0], Say):
             reject(cue.line, 'start the cue with `on key` and an instruction: say "Kill n3."')
         for step in cue.steps:
-            if isinstance(step, Hold) or (isinstance(step, Act) and step.verb in ("play", BEAM)):
-                reject(step.line, "a lesson cannot use `hold`, `play` or `beam`")
+            if isinstance(step, Hold) or (
+                isinstance(step, Act) and step.verb in ("play", BEAM, BEGIN)
+            ):
+                reject(step.line, "a lesson cannot use `hold`, `begin`, `play` or `beam`")
     _check_diagrams(slide)
     for claim in slide.claims:
         is_rule = claim.when == "always" and any(cue.alias == SOLUTION for cue in slide.cues)

@@ -15,6 +15,7 @@ UNSPECIFIED: Final = "waiting for the nodes"
 
 _RISING: Final = {
     "acked-with": "the reply to the write",
+    "interrupted": "the end of the write",
     "answers": "the players to answer",
     "believing-alive": "peers to see that {0} is alive",
     "believing-dead": "peers to declare {0} dead",
@@ -32,6 +33,7 @@ _RISING: Final = {
     "outage-on": "writes through {0} to fail",
     "purged": "the tombstone to be purged",
     "refutations": "a suspected node to respond",
+    "replica-work": "the load to reach the replicas",
     "restarts": "rooms to restart",
     "rooms-on": "{0} to run its rooms",
     "rooms-served": "the rooms to be served",
@@ -47,6 +49,7 @@ _RISING: Final = {
 """The awaited event for each measure that must rise. The fields are the measure's arguments."""
 _FALLING: Final = {
     "acked-with": "the reply to the write",
+    "interrupted": "the end of the write",
     "believing-alive": "peers to lose contact with {0}",
     "copies": "nodes to drop their copies",
     "filling": "partitions to be transferred",

@@ -152,7 +152,7 @@ def test_every_step_has_whole_sentences_and_names_the_next_step() -> None:
 
 def test_each_question_has_a_table_a_drawing_or_a_demonstration_on_a_fresh_cluster() -> None:
     asked = {slide.question: slide for slide in reversed(road().slides) if slide.question}
-    assert sorted(asked) == list(range(1, 13))
+    assert sorted(asked) == list(range(1, 18))
     assert [diagram.subject for diagram in diagrams_of(asked.pop(11))] == ["partial-views"]
     demos = [slide for slide in asked.values() if not any(block.rows for block in slide.blocks)]
     assert all(slide.need is not None and slide.need.fresh for slide in demos)
@@ -162,7 +162,7 @@ def test_each_question_has_a_table_a_drawing_or_a_demonstration_on_a_fresh_clust
 def test_questions_use_the_pictures_of_the_main_slides() -> None:
     main = {diagram.kind for slide in main_slides() for diagram in diagrams_of(slide)}
     asked = {each.kind for slide in road().slides if slide.question for each in diagrams_of(slide)}
-    assert asked - main == {"pair", "bars"}  # The large bars that compare two results.
+    assert asked - main == {"pair", "bars", "cards"}  # Large bars, and the dashboard's large cards.
 
 
 def test_all_elixir_code_says_do_or_dont() -> None:
@@ -176,8 +176,9 @@ def test_all_elixir_code_says_do_or_dont() -> None:
     assert advice[9, "standby.ex"] == advice[5, "room.ex"] == "dont"
 
 
-def test_every_distributed_systems_experiment_is_shown() -> None:
-    assert set(PAIRS) - set(experiments_with_claims(road())) == {"three-ways"}
+def test_every_distributed_systems_experiment_is_shown_unless_a_live_slide_replaces_it() -> None:
+    replaced = {"missed-heartbeat", "one-queue", "wall-clock"}
+    assert set(PAIRS) - set(experiments_with_claims(road())) == {"three-ways", *replaced}
 
 
 def test_notes_fit_the_planned_time_of_each_slide() -> None:

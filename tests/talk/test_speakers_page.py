@@ -27,6 +27,7 @@ from talk.stage.backends.pair_worker import ExperimentWorkers
 from talk.stage.backends.recorded import load_experiment_results
 from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import RunningTalk
+from talk.stage.question_input import QuestionInput
 from tui.actions.commands import parse_command
 
 PAGE = Path(__file__).parents[2] / "docs" / "guide" / "give-the-talk.md"
@@ -90,7 +91,7 @@ PREPARED_ANSWERS = [
     ),
     Answer("What if W=1?", [["?5", "Enter"], ["Tab"]], ["acknowledged writes lost"]),
     Answer("Can a read be stale?", [["?6", "Enter"]], ["the old value"]),
-    Answer("Do clocks matter?", [["?7", "Enter"]], ["acknowledged additions retained"]),
+    Answer("Do clocks matter?", [["?clock", "Enter"], ["Space"], ["Space"]], ["discarded C"]),
     Answer("Can my process run twice?", [["?8", "Enter"], ["Space"]], ["runs twice"]),
     Answer(
         "What happens to a process's state?",
@@ -104,6 +105,17 @@ PREPARED_ANSWERS = [
         [["?12", "Enter"], ["Space"]],
         ["moved here with its state"],
     ),
+    Answer(
+        "What if a node pauses?",
+        [["?pause", "Enter"], ["Space"], ["Space"]],
+        ["PAUSED", "put your-answer = C", "hint for n4"],
+    ),
+    Answer("How do I delete?", [["?delete", "Enter"], ["Space"]], ["B on disk", "delete your"]),
+    Answer("How do I count?", [["?counter", "Enter"], ["Space"], ["Space"]], ["5 + 2"]),
+    Answer(
+        "What if a key is hot?", [["?hot key", "Enter"], ["Space"]], ["nearly all", "replica/s"]
+    ),
+    Answer("What if the coordinator dies?", [["?coord", "Enter"], ["Space"]], ["n1 stopped"]),
     Answer("What about Mnesia?", [["?mnesia", "Enter"]], ["you repair it"]),
     Answer("What does gossip cost?", [["?gossip", "Enter"]], ["failure detection"]),
     Answer("Why not modulo?", [["?modulo", "Enter"]], ["one replica per key", "moves 50% of them"]),
@@ -189,9 +201,9 @@ def test_page_has_few_recipes() -> None:
 
 
 def test_every_prepared_question_has_an_answer() -> None:
-    first_steps = ["".join(answer.steps[0]) for answer in ANSWERS]
-    asked = {int(match[1]) for keys in first_steps if (match := re.match(r"\?(\d+)Enter", keys))}
-    assert asked == {slide.question for slide in DECK.slides if slide.question}
+    searches = [QuestionInput(answer.steps[0][0].removeprefix("?")) for answer in PREPARED_ANSWERS]
+    asked = {search.selected_answer(DECK).question for search in searches}
+    assert asked - {0} == {slide.question for slide in DECK.slides if slide.question}
 
 
 def test_every_question_and_appendix_slide_has_keywords() -> None:

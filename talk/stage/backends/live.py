@@ -39,7 +39,7 @@ from cluster.values.fault_actions import FaultAction, FaultRequest
 from cluster.values.hot_key import NO_CLIENTS, HotKey, parse_hot_key
 from cluster.values.key_requests import Quorums
 from cluster.values.members import Address, NodeId
-from talk.deck.model import Act, ClusterSpec
+from talk.deck.model import BEGIN, Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backends.backend import (
     NO_CLUSTER,
@@ -105,7 +105,7 @@ class LiveBackend:
         """The quorums of a cue's reads and writes."""
         self._facts: deque[Fact] = deque(maxlen=FACTS_MAX)
         self._key_writer: DemoSource | None = None
-        self._cluster_tasks: list[asyncio.Task[None]] = []
+        self._cluster_tasks: list[asyncio.Task[object]] = []
         self._lag_us = 0.0
         self._lag_task: asyncio.Task[None] | None = None
 
@@ -259,6 +259,10 @@ class LiveBackend:
                 if request.node == MASTER:
                     request = replace(request, node=await self._find_master(self._demo))
                 operation = pending_operation(request.with_default_quorums(self.quorums), self.now)
+                if act.verb == BEGIN:
+                    sending = asyncio.create_task(self._send_scripted(operation), name="request")
+                    self._cluster_tasks.append(sending)
+                    return ActionResult(describe_operation(operation))
                 return ActionResult(await self._send_scripted(operation))
             if act.quorums is not None:
                 self.quorums = act.quorums

@@ -36,7 +36,7 @@ from cluster.values.hot_key import HotKey, parse_hot_key
 from cluster.values.key_requests import Quorums
 from cluster.values.members import NodeId
 from cluster.values.rooms import Durability
-from talk.deck.model import Act, ClusterSpec
+from talk.deck.model import BEGIN, Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backends.backend import (
     NO_CLUSTER,
@@ -163,6 +163,10 @@ class SimulatedBackend:
         if (request := act.request) is not None:
             request = replace(request, node=NodeId(self._resolve_node_name(watched, request.node)))
             operation = pending_operation(request.with_default_quorums(self.quorums), self.now)
+            if act.verb == BEGIN:
+                self.observe_key(operation.key)
+                self._apply_action(watched, ManualRequest(len(watched.done), operation.request))
+                return ActionResult(describe_operation(operation))
             return ActionResult(await self._send_scripted(watched, operation))
         if act.quorums is not None:
             self.quorums = act.quorums
@@ -276,12 +280,14 @@ class SimulatedBackend:
 
     def _run_operation(self, world: InteractiveSim, operation: KeyOperation) -> KeyOperation:
         results: list[RequestResult] = []
+        number = len(world.done)
 
         def has_finished() -> bool:
-            results.extend(world.requests.take_results())
+            # A request that a cue has only begun can finish first.
+            results.extend(each for each in world.requests.take_results() if each.number == number)
             return bool(results)
 
-        self._apply_action(world, ManualRequest(len(world.done), operation.request))
+        self._apply_action(world, ManualRequest(number, operation.request))
         self._run_until(has_finished, PUTS_WITHIN_US, f"the request for {operation.key}")
         return with_result(operation, results[0])
 

@@ -184,7 +184,7 @@ def test_every_picture_kind_is_parsed(name: str) -> None:
     kind = LIVES[name]
     subjects = {"NAME": "two-masters", "[WAVE]": "calm", "[PICTURE]": "rooms", "[audit]": "audit"}
     subjects |= {"[STOP]": "standby", "[EXAMPLE]": "probe", "[STAGE]": "catch-up"}
-    subjects["[FOCUS]"] = "hints"
+    subjects |= {"[FOCUS]": "hints", "[DETAIL]": "write"}
     subject = subjects.get(kind.synopsis, "")
     assert bool(subject) == bool(kind.synopsis)
     required = {"outcomes": {"Standby": "50%,10%"}, "result": {"figure": "16%"}}

@@ -50,7 +50,9 @@ def steps_of(title: str, pace: Pace = NO_PAUSES) -> list[SlideScene]:
 
 async def run_changed_slide(title: str, old: str, new: str) -> tuple[list[str], list[SlideScene]]:
     """Run a bundled slide with a pattern replaced. Return its failed measures and its steps."""
-    text = "\n".join(path.read_text("utf-8") for path in Path(BUNDLED_DECK).parent.glob("*.md"))
+    text = "\n<!-- end_slide -->\n".join(
+        path.read_text("utf-8") for path in Path(BUNDLED_DECK).parent.glob("*.md")
+    )
     slide = f"\n{text}".partition(f"\n{title}")[2].partition("<!-- end_slide -->")[0]
     scenes: list[SlideScene] = []
     report = await check_deck(

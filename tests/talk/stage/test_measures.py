@@ -186,7 +186,14 @@ HOLDS: dict[str, Callable[[float, float], bool]] = {
     ">=": lambda a, b: a >= b,
     "<=": lambda a, b: a <= b,
 }
-BY_HAND = {"terms-refused", "answers-in", "kill-signals", "merge-calls", "acked-with"}
+BY_HAND = {
+    "terms-refused",
+    "answers-in",
+    "kill-signals",
+    "merge-calls",
+    "acked-with",
+    "interrupted",
+}
 """The metrics that are tested below with handwritten events instead of a scenario."""
 
 
