@@ -172,9 +172,9 @@ async def test_write_is_lost_only_when_its_last_disk_is_wiped() -> None:
         assert outcomes(user) == {"B": "LOST"}
 
 
-async def kill_during_write(user: SimulatedUser, value: str) -> None:
+async def kill_during_write(user: SimulatedUser, value: str, *, slow_for_s: int) -> None:
     """Kill the slow coordinator n1 while it waits for the replicas."""
-    await perform(user, "n1 put A", "slow n1 2s", 1)
+    await perform(user, "n1 put A", "slow n1 2s", slow_for_s)
     await user.press(*f":put {KEY} {value}", "enter", seconds=0)
     while len(user.app.displayed_scene().view.followed.writes) < 2:
         await user.source.advance(200 * MS)
@@ -185,9 +185,10 @@ async def kill_during_write(user: SimulatedUser, value: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.long
-async def test_write_whose_coordinator_dies_ends_as_unknown_on_every_screen() -> None:
+@pytest.mark.parametrize("slow_for_s", [1, 4, 7])  # The peers can suspect n1 before the write.
+async def test_write_whose_coordinator_dies_ends_as_unknown_on_every_screen(slow_for_s) -> None:
     async with speaker() as user:
-        await kill_during_write(user, "C")
+        await kill_during_write(user, "C", slow_for_s=slow_for_s)
         for seconds in (1, 8):
             await perform(user, seconds)
             assert outcomes(user) == {"C": "UNKNOWN"}
