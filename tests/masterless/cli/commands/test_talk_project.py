@@ -32,10 +32,18 @@ def test_readme_and_slides_name_the_kernel_settings_of_the_release() -> None:
     readme = (PROJECT / "README.md").read_text().splitlines()
     (command,) = (line for line in readme if line.startswith("iex "))
     slides = open_deck(str(BUNDLED_DECK)).slides
-    shown = f"{slides[13].cue_steps(Say)[-1].text} {slides[25].subtitle}"
-    for flag in flags:
-        assert flag in command
-        assert flag.removeprefix("-kernel ") in shown
+    assert all(flag in command for flag in flags)
+    tick_time, overlaps = (flag.removeprefix("-kernel ") for flag in flags)
+    assert tick_time in slides[25].subtitle
+    assert overlaps.removesuffix(" false") in slides[13].subtitle
+
+
+@pytest.mark.slow
+def test_talk_warns_against_overlapping_partitions_and_never_recommends_them() -> None:
+    slides = open_deck(str(BUNDLED_DECK)).slides
+    assert "Mnesia" in slides[13].cue_steps(Say)[-1].text
+    for slide in slides:
+        assert "prevent_overlapping_partitions" not in slide.notes or "OTP's advice" in slide.notes
 
 
 def test_package_data_includes_every_project_file() -> None:
