@@ -266,12 +266,13 @@ def test_write_with_a_hint_has_one_label_and_every_copy() -> None:
 
 
 @pytest.mark.parametrize("size", [LARGE, SMALL])
-def test_split_shows_every_node_that_has_a_hint(size) -> None:
+def test_split_marks_only_the_hints_of_fallback_nodes(size) -> None:
     step = steps_of_experiment("fork")[3]
     holders = [copy for copy in followed_copies(step.scene).nodes.values() if copy.hints_for]
     assert any(copy.is_replica for copy in holders)
     drawn = cards(step.frame(size))
-    assert all("hint" in " ".join(drawn[copy.node]) for copy in holders), step.text(size)
+    marked = [copy for copy in holders if "hint" in " ".join(drawn[copy.node])]
+    assert marked == [copy for copy in holders if not copy.is_replica] != [], step.text(size)
 
 
 def test_every_sentence_fits_the_smallest_window() -> None:
