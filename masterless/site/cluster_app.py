@@ -58,6 +58,7 @@ from tui.dashboard.heap import configure_gc
 from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.themes import AppearanceOptions
 from tui.explain.followed import followed_copies
+from tui.explain.rerun import action_texts
 from tui.scene import Scene, can_walk
 from tui.screens.compare.rerun import TITLE as RERUN_TITLE
 
@@ -253,7 +254,8 @@ class PageClusterApp(PageApp):
         if scene.rerun is not None:
             buttons = main_buttons(*(PageButton(offer.id, offer.label) for offer in offers))
             card = plain_card(RERUN_TITLE, _RERUN_TEXT)
-            return PageStatus(picture="terminal", card=card, groups=(buttons,))
+            actions = " › ".join(action_texts(scene.rerun.history))
+            return PageStatus(picture="terminal", verdict=actions, card=card, groups=(buttons,))
         status = replace(status, picture="diagram" if self.shows_diagram else "terminal")
         if self._fast_forward is not None:
             return self._fast_forward.status(status, self.source.now)

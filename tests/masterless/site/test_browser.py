@@ -322,6 +322,19 @@ async def test_more_actions_open_in_view_on_a_phone(host: Host) -> None:
     await page.until(f"['summary', '#more button', '[data-button=write]'].every({IS_UNCOVERED})")
 
 
+async def test_a_split_is_replayed_with_a_master_by_touch(host: Host) -> None:
+    link = "#partitions=8&rooms=0&answers_per_s=0&do=1+split+n1,n2&do=6+put+n4+cart+jam"
+    page = await host.browser.open(host.url + link, size=PHONE, phone=True)
+    await wait_for(page, LIVE)
+    await tap(page, "rerun")
+    await wait_for(page, f"/but gone[^]*With master n3/.test({SCREEN})")
+    await assert_fits_a_phone(page)
+    await tap(page, "back")
+    await wait_for(page, enabled_button("kill"))
+    await assert_fits_a_phone(page)
+    assert_clean(page, host)
+
+
 async def test_a_visitor_who_wipes_all_replicas_gets_an_answer(host: Host) -> None:
     page = await host.browser.open(host.url)
     await wait_for(page, f"{LIVE} && {DIAGRAM}.includes('saved')")

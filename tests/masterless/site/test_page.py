@@ -293,7 +293,7 @@ async def test_the_replay_with_a_master_needs_no_keyboard() -> None:
         await visit.play_until(6)
         await visit.press("rerun")
         await visit.until(lambda: visit.status.picture == "terminal" and visit.offers("back"))
-        assert visit.shows("master n1", SIZES[1])
+        assert visit.shows("write milk › split n1 n2.*master n1", SIZES[1])
         await visit.press("rerun")
         await visit.until(lambda: visit.shows("master n3", SIZES[1]))
         await visit.press("back")

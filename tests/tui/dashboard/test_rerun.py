@@ -14,6 +14,8 @@ from cluster.experiments.compare.rerun import COMPARED_DESIGNS, DesignOutcome, R
 from cluster.experiments.compare.rerun_simulation import simulate_rerun
 from cluster.observe.view.model import ClusterView
 from cluster.sim.interactive.commands import Rewind
+from cluster.sim.interactive.session import InteractiveSim
+from cluster.sim.stepping.steps import StepCommand
 from cluster.values.action_history import ActionHistory, ClusterSettings, SentRequest
 from cluster.values.fault_actions import parse_fault
 from cluster.values.key_requests import parse_request
@@ -141,6 +143,14 @@ async def test_the_history_has_an_experiments_write_and_follows_a_rewind() -> No
         await source._request(Rewind(before))
         await user.wait(8)
         assert (len(source.history.writes), len(source.history.faults)) == (1, 0)
+
+
+@pytest.mark.slow
+def test_a_simulation_notes_a_schedule_and_step_mode_as_omissions() -> None:
+    assert InteractiveSim(replace(QUIET, faults="hell")).history.omission == "schedule"
+    simulation = InteractiveSim(QUIET)
+    simulation.apply_action(StepCommand("step"))
+    assert simulation.history.omission == "steps"
 
 
 def children() -> set[str]:
