@@ -15,6 +15,10 @@ STEM_MIN: Final = 4
 """Minimum length of a word that also matches its longer forms, as "pause" matches "pauses"."""
 ENDING_MAX: Final = 3
 """Maximum number of letters by which such a form is longer."""
+_FILLERS: Final = frozenset(
+    ("a", "about", "can", "do", "does", "how", "i", "if", "is", "my", "the", "what", "why", "with")
+)
+"""The words of a spoken question that say nothing about its topic."""
 
 
 def numbered_questions(deck: Deck) -> list[Slide]:
@@ -31,7 +35,8 @@ def search_answers(deck: Deck, text: str) -> list[Slide]:
     """
     answers = [slide for slide in deck.slides if _is_prepared_answer(slide)]
     matches_by_word: list[dict[int, tuple[int, int]]] = []
-    for word in split_words(text):
+    words = split_words(text)
+    for word in [word for word in words if word not in _FILLERS] or words:
         ranks = {slide.number: _rank(slide, word) for slide in answers}
         if matches := {number: rank for number, rank in ranks.items() if rank is not None}:
             matches_by_word.append(matches)
@@ -40,8 +45,12 @@ def search_answers(deck: Deck, text: str) -> list[Slide]:
     matches_by_word.sort(key=len)
     for matches in matches_by_word:
         answers = [slide for slide in answers if slide.number in matches] or answers
-    rarest = matches_by_word[0]
-    return sorted(answers, key=lambda slide: (rarest[slide.number], is_in_main_sequence(slide)))
+
+    def order(slide: Slide) -> tuple[int, int, bool]:
+        ranks = [matches[slide.number] for matches in matches_by_word if slide.number in matches]
+        return sum(field for field, _ in ranks), ranks[0][1], is_in_main_sequence(slide)
+
+    return sorted(answers, key=order)
 
 
 def split_words(text: str) -> list[str]:

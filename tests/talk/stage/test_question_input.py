@@ -56,6 +56,9 @@ Words.
         ("cost", [4]),
         ("k8s", [5]),
         ("what about a netsplit?", [2]),
+        ("what if the master", [2, 6]),
+        ("why a pause", [5, 6, 3]),
+        ("what if", [5]),
         ("zebra", []),
     ],
 )
