@@ -41,6 +41,7 @@ ENTRIES: Final = (
     E(("Now following",), "The demo switches once to another key if a fault misses all replicas of its first key."),
     E(("hint for",), "This node keeps the value for a replica that hasn't acknowledged it, and delivers it when that replica returns.",
       screens=_PICTURE),
+    E(("unmerged",), "The concurrent versions of a typed value, which a read merges. This node's release doesn't report the merge.", screens=_PICTURE),
     E(("caught up", "arrived"), "This replica has just received a write that it had missed.", screens=_PICTURE),
     E(("last known", "on disk"), "The node doesn't respond. It stored this value when it last responded.", screens=_PICTURE),
     E(("no value",), "This node is a replica of the followed key, but doesn't have the key.", screens=_PICTURE),
