@@ -208,9 +208,9 @@ def test_number_of_waiting_commands_is_bounded(nodes):
     [
         ("write", ReplicaWrite(1, 0, b"cat", NEW, NodeId("n3")), "hint new for n3"),
         ("forward", Relay(1, GetRequest(b"cat")), "forward: get cat"),
-        ("forward", Relay(1, DeleteRequest(b"cat")), "forward"),
+        ("forward", Relay(1, DeleteRequest(b"cat")), "forward: delete cat"),
         ("request", GetRequest(b"cat"), "get cat"),
-        ("request", DeleteRequest(b"cat"), "request"),
+        ("request", DeleteRequest(b"cat"), "delete cat"),
     ],
 )
 def test_wording_of_labels(kind, body, label):

@@ -15,6 +15,7 @@ from cluster.observe.view.followed_key import FollowedKey
 from cluster.observe.view.glyphs import ascii_only
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.text_width import text_width
+from cluster.protocol.messages import PutRequest
 from cluster.sim.interactive.commands import AdvanceTime, Setup, SimCommand
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import WatchSession
@@ -186,9 +187,14 @@ def test_replica_hint_and_outdated_copy_differ_without_colour(
 def test_any_value_stays_inside_its_card(value: bytes) -> None:
     cluster = Cluster(3)
     before = {size: panel(cluster.scene, size).hits for size in SIZES}
-    cluster.put(value, cluster.replicas[0])
+    # The dashboard sends only text, but another client can store any bytes.
+    context = cluster.view.followed.copies[cluster.replicas[0]].history
+    put = PutRequest(b"cart", value, "text/plain", context, trace=True)
+    cluster.session.simulation.world.ask(cluster.replicas[0], put, lambda _response: None)
+    cluster.wait(1)
     for size in SIZES:
         frame = panel(cluster.scene, size)
+        assert "old1" not in "".join(frame.lines())
         assert frame.hits == before[size]
         assert all(any(rows[1:-1] or rows[1:]) for rows in cards(frame).values())
         assert all(line.isprintable() and text_width(line) == size[0] for line in frame.lines())
