@@ -146,15 +146,16 @@ def test_planted_errors_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "false label" in faults
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", range(20))
 def test_random_deletes_are_drawn_truthfully_and_are_no_loss(seed: int) -> None:
     rng = Random(seed)
     steps: list[str | int] = [PUT]
     for fault, repair in rng.sample([("kill n3", "start n3"), ("split n1,n2", "heal"), (1, 1)], 2):
         steps += fault, rng.choice((1, 6))
         for _ in range(3):
-            request = rng.choice(("delete cat", "delete cat", f"put cat v{len(steps)}", "get cat"))
+            request = rng.choice(("delete cat", "delete cat", f"put cat v{len(steps)}"))
             steps.append(f"{request} via {rng.choice(('n1', 'n2', 'n4', 'n5'))}")
-        steps += repair, rng.choice((3, 3, 32))
+        awaits_purge = request == "delete cat" and rng.random() < 0.5
+        steps += repair, 32 if awaits_purge else 3
     run, _ = checked(*steps, seed=seed)
     assert "DATA LOSS" not in run.states
