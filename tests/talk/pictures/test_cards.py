@@ -7,7 +7,9 @@ import re
 import pytest
 from msgspec.structs import replace
 
+from cluster.config import SECOND
 from talk.deck.model import DeckError
+from talk.pacing import Pace
 from talk.picture_check import describe_missing_picture
 from talk.stage.painting import paint_slide
 from tests.talk.deck.writing import fenced, read
@@ -36,6 +38,13 @@ CLOCK, HOT, COORDINATOR = "What if a clock", "What if one key", "What if the coo
 )
 def test_step_shows_its_answer(title: str, step: int, pattern: str, size: tuple[int, int]) -> None:
     assert re.search(pattern, body_text(steps_of(title)[step], *size), re.DOTALL)
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.parametrize("title", [PAUSE, DELETE, COUNTER, CLOCK, HOT, COORDINATOR])
+def test_claims_hold_while_the_speaker_talks(title: str) -> None:
+    assert steps_of(title, Pace(interruption_us=20 * SECOND))
 
 
 @pytest.mark.slow
