@@ -76,7 +76,7 @@ ENTRIES: Final = (
       more="Any node accepts any request."),
     E(("succeeded", "Availability", "all succeeded", "some succeeded", "none succeeded"),
       "The share of client operations that succeeded.",
-      more="A client reads before it writes. If a node rejects the read, the client writes without a context.",
+      more="A client reads before it writes, and writes even if that read fails.",
       screens=_COMPARE),
     E(("total outage", "none"), "The longest period in which no node served a request.",
       more="A gap of less than 0.5 s doesn't count.",
