@@ -39,7 +39,7 @@ _OMISSIONS: Final[dict[Omission, str]] = {
     "steps": "M can't repeat step mode, because other designs send other messages.",
     "too-long": f"M repeats at most {ACTIONS_MAX} actions. End all faults to start a new list.",
 }
-_LABEL_CHARS: Final = 8
+_LABEL_CHARS: Final = 12
 Result = Literal[Fate, "saved"]
 """A write of the live cluster is only `saved` while it might still be lost."""
 
@@ -212,7 +212,7 @@ def _results(row: list[Cell] | None) -> tuple[Result, ...]:
     return tuple(cell.result for cell in row or ())
 
 
-def table_notes(state: RerunState, shown_count: int) -> list[StyledSpan]:
+def table_notes(state: RerunState, shown: list[int]) -> list[StyledSpan]:
     """Return the sentences below the table, most important first."""
     rows, other_master = _rows(state, state.masters[0]), state.masters[1]
     writes = state.history.writes
@@ -232,8 +232,10 @@ def table_notes(state: RerunState, shown_count: int) -> list[StyledSpan]:
         else:
             notes.append((f"With master {other_master}, the result is the same.", "muted"))
     details = []
-    if hidden := len(writes) - shown_count:
-        details.append(f"The table omits {counted(hidden, 'write')}.")
+    if hidden := [index for index in range(len(writes)) if index not in shown]:
+        are_kept = all(row and row[index].result == "kept" for row in rows for index in hidden)
+        fate = ", which every design kept" if are_kept else ""
+        details.append(f"The table omits {counted(len(hidden), 'write')}{fate}.")
     if any(sent.request.w or sent.request.r for _, sent in writes):
         details.append("Only masterless uses your quorums.")
     return [*notes, (" ".join(details), "muted")] if details else notes

@@ -236,6 +236,14 @@ def test_the_live_result_replaces_a_replay_that_contradicts_it(replayed, live_fa
     assert "one sample" in text_of(state)
 
 
+def test_the_table_says_what_became_of_the_writes_that_it_omits() -> None:
+    history = history_of("kill n2", *(f"put your-answer{n} C via n1" for n in range(9)))
+    kept = text_of(table_of(history, WriteOutcome("saved", True)))
+    assert "omits 7 writes, which every design kept." in kept
+    assert "your-answer8 = C via n1" in kept
+    assert "omits 4 writes." in text_of(table_of(history, WriteOutcome("saved", False)))
+
+
 def tables() -> Iterator[RerunState]:
     long = history_of(*(f"put {'键' * 30}{n} {'v' * 90} via n1" for n in range(29)), "kill n2")
     yield table_of(long, WriteOutcome("unknown", True))
