@@ -102,6 +102,8 @@ class QuizClients(KeyClients):
         self._started_audits = 0
         self.is_auditing = True
         """Whether audits start periodically, and report their results."""
+        self.has_unaudited_fault = False
+        """Whether a fault has begun or ended since the latest audit that could read every key."""
         self.counts = 0
         """Number of completed room counts."""
         self.is_pinned = False
@@ -288,7 +290,9 @@ class QuizClients(KeyClients):
 
     def _run_lost_write_checks(self) -> None:
         self._world.after(AUDIT_US, self._run_lost_write_checks)
-        if self.is_auditing and self._is_stable():
+        # The reads of an audit would hide the load of a hot key, so only a fault justifies them then.
+        is_wanted = self.has_unaudited_fault or not self.totals.hot_key
+        if self.is_auditing and is_wanted and self._is_stable():
             self.check_for_lost_writes()
 
     def check_for_lost_writes(self) -> None:
@@ -327,6 +331,7 @@ class QuizClients(KeyClients):
             if waiting:
                 read_next()
             if not remaining and self.is_auditing and self._is_stable():
+                self.has_unaudited_fault = bool(unreadable)
                 self._world.emit(
                     self.totals.record_audit(len(chosen), lost=lost, unanswered=unreadable)
                 )

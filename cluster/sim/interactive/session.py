@@ -376,6 +376,8 @@ class InteractiveSim:
     def _on_fact(self, fact: Fact) -> None:
         fact = self._correct_clock_skew(fact)
         payload = fact.payload
+        if isinstance(payload, FaultInjected | FaultHealed):
+            self.players.has_unaudited_fault = True
         if self.requests.is_caused_by_request(fact):
             self.facts.append(fact)
             return

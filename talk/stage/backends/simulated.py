@@ -226,10 +226,7 @@ class SimulatedBackend:
             case "put":
                 return self._write_quiz_answers(world, int(args[0]))
             case "hot":
-                summary = self._apply_action(world, parse_hot_key(args[0]))
-                # Until the next fault, the periodic audit mustn't add its reads to the nodes' work.
-                world.players.is_auditing = False
-                return summary
+                return self._apply_action(world, parse_hot_key(args[0]))
             case "audit":
                 return self._check_for_lost_writes(world)
             case "fill":

@@ -33,7 +33,6 @@ def text_of(cluster: StreamedCluster, screen=overview, size=(80, 24)) -> str:
 def cluster_with_hot_cat() -> tuple[StreamedCluster, Wiretap]:
     cluster = StreamedCluster(partitions=8, rooms=0, answers_per_s=40, background_writes=False)
     wiretap = Wiretap(cluster.session.simulation)
-    cluster.session.simulation.players.is_auditing = False
     cluster.send(ObserveKey("cat"))
     cluster.send(ManualRequest(1, KeyRequest("put", "cat", "meow", "n1")))
     cluster.run(1).send(HotKey("cat"))
@@ -77,6 +76,16 @@ def test_hot_key_ends_on_request_and_before_an_experiment(end) -> None:
     since = cluster.now
     assert "as replica" not in text_of(cluster.run(2))
     assert all(call.request.key != b"cat" for call in wiretap.calls if call.at > since)
+
+
+def test_audit_adds_its_reads_to_a_hot_key_only_after_a_fault() -> None:
+    cluster, _ = cluster_with_hot_cat()
+    players = cluster.session.simulation.players
+    audits = players.audits
+    cluster.run(11)
+    assert players.audits == audits
+    cluster.run("wipe n3", 1).run("start n3", 20)
+    assert players.audits > audits
 
 
 def test_cluster_without_clients_refuses_a_hot_key() -> None:
