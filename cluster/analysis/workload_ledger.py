@@ -17,7 +17,7 @@ from cluster.analysis.history import ClientOperation
 from cluster.analysis.write_attempts import WriteAttempts
 from cluster.config import DurationUs, TimeUs
 from cluster.facts.observer import WorkloadCounted, WritesAudited
-from cluster.values.hot_key import ORDINARY_EVERY
+from cluster.values.hot_key import ORDINARY_EVERY, READS_PER_TURN
 
 
 class WorkloadLedger:
@@ -48,12 +48,12 @@ class WorkloadLedger:
         self._write_outages: list[Outage] = []
         """The outages for the next report."""
 
-    def take_hot_turn(self) -> bool:
-        """Return whether the next request reads `hot_key`."""
+    def take_hot_reads(self) -> int:
+        """Return the number of reads of `hot_key` that replace the next request, or 0."""
         if not self.hot_key:
-            return False
+            return 0
         self._hot_turn += 1
-        return self._hot_turn % ORDINARY_EVERY != 0
+        return READS_PER_TURN if self._hot_turn % ORDINARY_EVERY else 0
 
     def begin(self, operation: ClientOperation) -> None:
         """Note that an operation is waiting for its outcome. It must have its number already."""

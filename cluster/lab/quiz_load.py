@@ -252,8 +252,9 @@ class Workload:
             if len(self._tasks) >= self.options.in_flight_max:
                 self._end_operation(self.history.begin_operation("write", "", now), "failed")
                 continue
-            if self.totals.take_hot_turn():
-                self._tasks.spawn(self._run_read_operation(self.totals.hot_key))
+            if hot_reads := self.totals.take_hot_reads():
+                for _ in range(hot_reads):
+                    self._tasks.spawn(self._run_read_operation(self.totals.hot_key))
             elif len(self.ledger) > 0 and self._random.random() < self.options.reads_share:
                 self._tasks.spawn(self._run_read_operation(self.ledger.random_key(self._random)))
             else:

@@ -14,7 +14,9 @@ from cluster.values.key_names import format_key, quote, unquote
 
 HOT: Final = "hot"
 ORDINARY_EVERY: Final = 10
-"""One in this many requests keeps its usual key, so that the quiz continues and can be audited."""
+"""One in this many of the clients' turns keeps its usual key, so that the quiz continues."""
+READS_PER_TURN: Final = 4
+"""Reads of the hot key in each other turn. With fewer, the rooms' checkpoints would cause as much work."""
 NO_CLIENTS: Final = "This cluster has no clients that could read a hot key."
 
 
@@ -34,10 +36,8 @@ class HotKey(Struct, frozen=True, tag=HOT):
         """The result of the command, as a sentence."""
         if not self.key:
             return "The clients use their usual keys."
-        share = f"{ORDINARY_EVERY - 1} of {ORDINARY_EVERY} requests"
-        return (
-            f"{share} now read {format_key(self.key.encode())}. To end that, use :{HOT} {NOTHING}."
-        )
+        key = format_key(self.key.encode())
+        return f"Most requests now read {key}. To end that, use :{HOT} {NOTHING}."
 
 
 def parse_hot_key(argument: str) -> HotKey:

@@ -358,7 +358,7 @@ class _OperationRowBuilder:
         named = with_value((f"{labels[0]} =", request.kind), self._values.written)
         if request.kind == "update" and not self._values.update:
             # Only the result of the update is known, and its client didn't send that value.
-            results = f"{labels[0]} →", f"{key_label(request)} →"
+            results = f"{labels[0]}, now", f"{key_label(request)} now"
             labels, named = (*with_value(results, self._values.written), *labels), ()
         elif request.kind in ("update", "delete"):
             labels, named = self._values.update or labels, ()

@@ -22,8 +22,8 @@ LABEL_CHARS_MAX: Final = 24
 """Characters of a key or a value that a notice shows."""
 VALUE_CHARS_MAX: Final = 200
 """Characters that are kept of each value that a read returns."""
-TYPED_VALUE_DETAIL: Final = "use :put --replace, because it has a typed value"
-"""The error for a put on a typed value. It begins with the advice, which must fit in 80 columns."""
+TYPED_VALUE_DETAIL: Final = "it is typed, so use :put --replace"
+"""The error for a put on a typed value. The reason and the advice must both fit in 80 columns."""
 StaleCause = Literal[
     "sloppy-quorum", "rings-differ", "small-quorums", "other-master", "lost", "left-ring"
 ]

@@ -149,8 +149,9 @@ class QuizClients(KeyClients):
 
     def start_operation(self) -> None:
         """Start one random read or write."""
-        if self.totals.take_hot_turn():
-            self._read(self.history.begin_operation(0, "read", self.totals.hot_key, self.now))
+        if hot_reads := self.totals.take_hot_reads():
+            for _ in range(hot_reads):
+                self._read(self.history.begin_operation(0, "read", self.totals.hot_key, self.now))
             return
         self._turn += 1
         rng = self._rng

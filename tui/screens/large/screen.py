@@ -16,11 +16,12 @@ from typing import Final
 from cluster.observe.details.key_copies import NO_COPIES, KeyCopies
 from cluster.observe.details.key_writes import KeyWrite
 from cluster.observe.state.masters import architecture_of
+from cluster.observe.view.text_width import text_width
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame
 from tui.draw.node_layout import SPLIT_LABEL
-from tui.draw.panel import Box, fit
+from tui.draw.panel import Box, first_fitting, fit
 from tui.draw.wrapping import wrap
 from tui.explain.caption import explain_moment
 from tui.explain.enlarged_story import enlarged_story, main_section, only_deliveries
@@ -44,6 +45,7 @@ from tui.screens.overview.caption import CAPTION_ROWS, caption_lines, paint_capt
 from tui.screens.overview.cards import card_labels
 from tui.screens.overview.columns import ColumnLayout
 from tui.screens.overview.columns_panel import involved_nodes
+from tui.screens.overview.figures import follows_hot_key
 from tui.screens.overview.lifelines import paint_lifelines
 from tui.screens.overview.pictured_nodes import present_nodes
 from tui.screens.panels.guide_strip import paint_summary
@@ -56,6 +58,11 @@ _HEIGHT_MIN: Final = 13
 _TALL_STRIP_FROM: Final = 28
 """The heights of the body from which the picture fits, and from which a stage's tile has three rows."""
 _SAVED: Final = "“saved”"
+_HOT_HEADINGS: Final = (
+    "is hot. The cards show each node's reads and writes per second.",
+    "is hot. The cards show operations per second.",
+    "is hot",
+)
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
@@ -123,9 +130,11 @@ def _paint_stages(frame: Frame, scene: Scene, story: PicturedStory, box: Box) ->
 def _paint_heading(frame: Frame, scene: Scene, copies: KeyCopies, row: Box) -> None:
     if copies.key:
         frame.text(row.x + 1, row.y, "key", "muted")
-        frame.text(
-            row.x + 5, row.y, fit(escape_key(copies.key), row.width - 6), "accent", bold=True
-        )
+        key = fit(escape_key(copies.key), row.width - 6)
+        frame.text(row.x + 5, row.y, key, "accent", bold=True)
+        if follows_hot_key(scene):  # The figures on the cards must not look like the key's values.
+            x = row.x + 6 + text_width(key)
+            frame.text(x, row.y, first_fitting(_HOT_HEADINGS, row.right - x), "warn", bold=True)
     else:
         advice = "Press w to write a key." if scene.writable else "Press K to follow a key."
         frame.text(row.x + 1, row.y, fit(advice, row.width - 1), "notice")

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.client.demo_key.writer import WriterOrder
 from cluster.config import SECOND
 from cluster.protocol.messages import GetRequest, ReplicaRead, ReplicaWrite
-from cluster.sim.interactive.commands import ObserveKey
+from cluster.sim.interactive.commands import ObserveKey, Setup
 from cluster.sim.interactive.links import ReplayLink, format_link, parse_link
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.simulator import START
@@ -64,7 +64,9 @@ def test_overview_shows_that_the_replicas_of_a_hot_key_do_the_work() -> None:
     busiest = sorted(name for name, _ in work.most_common(3))
     assert sum(work[name] for name in busiest) > 0.9 * work.total()
     assert "Only {}, {} and {} store the hot key cat.".format(*busiest) in text_of(cluster)
-    assert "replica ops/s" in text_of(cluster, large)
+    picture = text_of(cluster, large)
+    assert (picture.count("replica ops/s"), picture.count("other ops/s")) == (3, 2)
+    assert "key cat is hot. The cards show" in picture
     calls = [call.request for call in wiretap.calls if call.at >= since]
     assert all(isinstance(each, GetRequest) for each in calls if each.key == b"cat")
 
@@ -86,6 +88,16 @@ def test_audit_adds_its_reads_to_a_hot_key_only_after_a_fault() -> None:
     assert players.audits == audits
     cluster.run("wipe n3", 1).run("start n3", 20)
     assert players.audits > audits
+
+
+def test_replicas_of_a_hot_key_stand_out_beside_the_demos_rooms() -> None:
+    cluster = StreamedCluster(partitions=8, rooms=Setup(1, 5).rooms, answers_per_s=40)
+    cluster.send(ObserveKey("likes"))
+    cluster.send(ManualRequest(1, KeyRequest("increment", "likes", "4", "n2")))
+    cluster.run(1).send(HotKey("likes"))
+    (row,) = re.findall(r"as replica(.*)", text_of(cluster.run(4)))
+    rates = sorted(map(float, re.findall(r"([\d.]+)/s", row)))
+    assert rates[2] > 2.5 * rates[1], rates
 
 
 def test_cluster_without_clients_refuses_a_hot_key() -> None:
