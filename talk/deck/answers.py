@@ -6,7 +6,7 @@ A prepared answer is a question slide, an appendix slide, or a main slide that h
 from __future__ import annotations
 
 import re
-from typing import Final
+from typing import Final, NamedTuple
 
 from talk.deck.model import Deck, Slide, is_in_main_sequence
 from talk.deck.titles import slide_title
@@ -15,9 +15,12 @@ STEM_MIN: Final = 4
 """Minimum length of a word that also matches its longer forms, as "pause" matches "pauses"."""
 ENDING_MAX: Final = 3
 """Maximum number of letters by which such a form is longer."""
-_FILLERS: Final = frozenset(
-    ("a", "about", "can", "do", "does", "how", "i", "if", "is", "my", "the", "what", "why", "with")
-)
+_FILLERS: Final = frozenset({
+    "a", "about", "an", "and", "are", "at", "be", "can", "could", "do", "does", "for", "get", "gets",
+    "handle", "happen", "happens", "how", "i", "if", "in", "is", "it", "my", "not", "of", "on", "or",
+    "our", "s", "should", "that", "the", "there", "this", "to", "use", "we", "what", "when", "why",
+    "will", "with", "would", "you", "your",
+})  # fmt: skip
 """The words of a spoken question that say nothing about its topic."""
 
 
@@ -28,29 +31,53 @@ def numbered_questions(deck: Deck) -> list[Slide]:
 
 
 def search_answers(deck: Deck, text: str) -> list[Slide]:
-    """Return the prepared answers that match a search, with the best one first.
-
-    Each typed word narrows the result, starting with the word that the fewest answers contain. A word
-    that would leave no answer is ignored, so a question needn't be typed in the slide's words.
-    """
-    answers = [slide for slide in deck.slides if _is_prepared_answer(slide)]
-    matches_by_word: list[dict[int, tuple[int, int]]] = []
-    words = split_words(text)
-    for word in [word for word in words if word not in _FILLERS] or words:
-        ranks = {slide.number: _rank(slide, word) for slide in answers}
-        if matches := {number: rank for number, rank in ranks.items() if rank is not None}:
-            matches_by_word.append(matches)
-    if not matches_by_word:
+    """Return the prepared answers that have the most words of a search, with the best one first."""
+    matches = [(_match(slide, text), slide) for slide in deck.slides if _is_prepared_answer(slide)]
+    fewest_missing = min((match.missing_words for match, _ in matches), default=0)
+    if fewest_missing == len(_topic_words(text)):
         return []
-    matches_by_word.sort(key=len)
-    for matches in matches_by_word:
-        answers = [slide for slide in answers if slide.number in matches] or answers
+    matches.sort(key=lambda pair: pair[0])
+    return [slide for match, slide in matches if match.missing_words == fewest_missing]
 
-    def order(slide: Slide) -> tuple[int, int, bool]:
-        ranks = [matches[slide.number] for matches in matches_by_word if slide.number in matches]
-        return sum(field for field, _ in ranks), ranks[0][1], is_in_main_sequence(slide)
 
-    return sorted(answers, key=order)
+def has_every_word(slide: Slide, text: str) -> bool:
+    """Return whether a slide answers a search. With only some of its words, it is merely related."""
+    return _match(slide, text).missing_words == 0
+
+
+class _Match(NamedTuple):
+    """How far a slide is from a search. The lower value is the better answer."""
+
+    missing_words: int
+    lacks_exact_keyword: bool
+    is_scattered: bool
+    """Whether the words aren't together in one keyword, in the title or in the subtitle."""
+    field_sum: int
+    position_sum: int
+    is_main_slide: bool
+
+
+def _match(slide: Slide, text: str) -> _Match:
+    words, keywords = _topic_words(text), slide.keywords.split(",")
+    ranks = [rank for word in words if (rank := _rank(slide, word)) is not None]
+    phrases = (*keywords, slide_title(slide), slide.subtitle)
+    return _Match(
+        missing_words=len(words) - len(ranks),
+        lacks_exact_keyword=words not in map(_topic_words, keywords),
+        is_scattered=not any(_has_words(phrase, words) for phrase in phrases),
+        field_sum=sum(field for field, _ in ranks),
+        position_sum=sum(position for _, position in ranks),
+        is_main_slide=is_in_main_sequence(slide),
+    )
+
+
+def _topic_words(text: str) -> list[str]:
+    words = split_words(text)
+    return [word for word in words if word not in _FILLERS] or words
+
+
+def _has_words(phrase: str, typed_words: list[str]) -> bool:
+    return all(_position(phrase, typed) is not None for typed in typed_words)
 
 
 def split_words(text: str) -> list[str]:
@@ -65,9 +92,15 @@ def _is_prepared_answer(slide: Slide) -> bool:
 def _rank(slide: Slide, typed: str) -> tuple[int, int] | None:
     """Return the first field of a slide that has a typed word, and the word's position in it."""
     for field, text in enumerate((slide.keywords, slide_title(slide), slide.subtitle)):
-        for position, word in enumerate(split_words(text)):
-            if word.startswith(typed) or _is_longer_form(typed, word):
-                return field, position
+        if (position := _position(text, typed)) is not None:
+            return field, position
+    return None
+
+
+def _position(text: str, typed: str) -> int | None:
+    for position, word in enumerate(split_words(text)):
+        if word.startswith(typed) or _is_longer_form(typed, word):
+            return position
     return None
 
 

@@ -22,7 +22,7 @@ from talk.stage.director import AT_FIRST_SLIDE, AT_LAST_SLIDE, DeckRunner
 from talk.stage.layout.scene import SlideScene
 from talk.stage.performance import ForwardMove, PastSlide, RunningTalk
 
-SHOWN_EARLIER: Final = "as shown earlier"
+SHOWN_EARLIER: Final = "a picture from earlier; N runs it again"
 UNFINISHED: Final = "interrupted; Space restarts it, F5 skips it"
 NOT_RUN: Final = "not run yet; Space runs it, F5 skips it"
 

@@ -7,8 +7,8 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from talk.deck.answers import numbered_questions, search_answers, split_words
-from talk.deck.model import Deck, Slide
+from talk.deck.answers import has_every_word, numbered_questions, search_answers, split_words
+from talk.deck.model import Deck, Slide, is_in_main_sequence
 
 TEXT_MAX: Final = 60
 NO_QUESTIONS: Final = "this deck has no question slides"
@@ -49,7 +49,7 @@ class QuestionInput(Struct, frozen=True):
         if self.selected_number:
             return next((slide for slide in answers if slide.number == self.selected_number), None)
         if self.is_search:
-            return next(iter(answers), None)
+            return next((slide for slide in answers[:1] if has_every_word(slide, self.text)), None)
         return next((slide for slide in answers if slide.question == self._question_number), None)
 
     def slide_index_or_error(self, deck: Deck) -> int | str:
@@ -57,11 +57,27 @@ class QuestionInput(Struct, frozen=True):
         answers, selected = self.listed_answers(deck), self.selected_answer(deck)
         if selected is not None:
             return selected.number - 1
+        if self.is_search:
+            return NO_MATCH
         if not answers:
-            return NO_MATCH if self.is_search else NO_QUESTIONS
+            return NO_QUESTIONS
         if self._question_number is not None:
             return f"enter a question from {answers[0].question} to {answers[-1].question}"
         return answers[0].number - 1
+
+    def advice(self, deck: Deck) -> tuple[str, ...]:
+        """Return the lines above the list, if no prepared answer has every word of the search."""
+        answers = self.listed_answers(deck)
+        if not self.is_search or (answers and has_every_word(answers[0], self.text)):
+            return ()
+        lines = ["No prepared answer matches. Ctrl-U clears the search."]
+        main_slides = list(filter(is_in_main_sequence, deck.slides))
+        if main_slides and main_slides[-1].cues:
+            number = main_slides[-1].number
+            lines.append(f"To improvise in the dashboard, press Esc, {number}, Enter and D.")
+        if answers:
+            lines += ["", "These slides have only some of the words. Select one with the arrows."]
+        return tuple(lines)
 
     @property
     def _question_number(self) -> int | None:

@@ -26,6 +26,8 @@ from talk.stage.app import StageApp, StageOptions
 from talk.stage.backends.pair_worker import ExperimentWorkers
 from talk.stage.backends.recorded import load_experiment_results
 from talk.stage.backends.simulated import SimulatedBackend
+from talk.stage.navigation import SHOWN_EARLIER
+from talk.stage.painting import SEARCH_HINT
 from talk.stage.performance import RunningTalk
 from talk.stage.question_input import QuestionInput
 from tui.actions.commands import parse_command
@@ -113,9 +115,13 @@ PREPARED_ANSWERS = [
     Answer("How do I delete?", [["?delete", "Enter"], ["Space"]], ["B on disk", "delete your"]),
     Answer("How do I count?", [["?counter", "Enter"], ["Space"], ["Space"]], ["5 + 2"]),
     Answer(
-        "What if a key is hot?", [["?hot key", "Enter"], ["Space"]], ["nearly all", "replica/s"]
+        "What if a key is hot?", [["?hot key", "Enter"], ["Space"]], ["nearly all", "records/s"]
     ),
     Answer("What if the coordinator dies?", [["?coord", "Enter"], ["Space"]], ["n1 stopped"]),
+    Answer("What if a disk fills up?", [["?disk full", "Enter"], ["Space"]], ["are a quorum."]),
+    Answer(
+        "What if two nodes die?", [["?two nodes", "Enter"], ["Space"], ["Space"]], ["hint for n2"]
+    ),
     Answer("What about Mnesia?", [["?mnesia", "Enter"]], ["you repair it"]),
     Answer("What does gossip cost?", [["?gossip", "Enter"]], ["failure detection"]),
     Answer("Why not modulo?", [["?modulo", "Enter"]], ["one replica per key", "moves 50% of them"]),
@@ -209,6 +215,51 @@ def test_every_prepared_question_has_an_answer() -> None:
 def test_every_question_and_appendix_slide_has_keywords() -> None:
     extra = [slide for slide in DECK.slides if not is_in_main_sequence(slide)]
     assert [slide.title for slide in extra if not slide.keywords] == []
+
+
+@pytest.mark.parametrize(
+    ("search", "title"),
+    [
+        ("page views", "How do I count without a master?"),
+        ("traffic", "What if one key is hot?"),
+        ("disk full", "What if a disk fills up?"),
+        ("what happens when the disk is full", "What if a disk fills up?"),
+        ("old data", "R + W > N is consistent, isn't it?"),
+        ("live migration", "What happens to a process's state?"),
+        ("two nodes die", "What if two nodes die at once?"),
+        ("could we lose data", "Can an acknowledged write be lost?"),
+        ("too many requests", "Let the consumer ask for more"),
+        ("zero downtime", "A rolling restart, with and without draining"),
+        ("encrypt data", None),
+        ("malicious node", None),
+    ],
+)
+def test_search_in_the_audiences_words_selects_their_answer(search: str, title: str | None) -> None:
+    selected = QuestionInput(search).selected_answer(DECK)
+    assert (selected and selected.title) == title
+
+
+@pytest.mark.slow
+@pytest.mark.long
+def test_every_keyword_selects_a_slide_that_has_it() -> None:
+    for keyword in {each for slide in DECK.slides for each in slide.keywords.split(", ") if each}:
+        selected = QuestionInput(keyword).selected_answer(DECK)
+        assert keyword.casefold() in selected.keywords.casefold().split(", ")
+
+
+@pytest.mark.slow
+async def test_search_without_an_answer_says_how_to_improvise() -> None:
+    async with open_q_and_a() as app:
+        await press(app, presses(["?6", "Enter", str(Q_AND_A), "Enter"]))
+        await tick(app)
+        assert SHOWN_EARLIER in screen_text(app)
+        await press(app, presses(["?malicious node", "Enter"]))
+        await tick(app)
+        assert f"Esc, {Q_AND_A}, Enter and D" in screen_text(app)
+        await press(app, ["ctrl+u"])
+        await tick(app)
+        assert SEARCH_HINT in screen_text(app)
+        assert SHOWN_EARLIER not in screen_text(app)
 
 
 def test_modulo_slide_quotes_the_dashboards_share_for_three_replicas() -> None:

@@ -24,6 +24,8 @@ class QuestionList(Struct, frozen=True):
     """The search or the number that the speaker has typed."""
     is_numbered: bool = True
     """Whether the questions have their numbers, which select nothing during a search."""
+    advice: tuple[str, ...] = ()
+    """The lines above the list."""
 
 
 def paint_question_list(
@@ -35,9 +37,12 @@ def paint_question_list(
     columns if it is long. If some titles don't fit, the last row shows how many are omitted.
     """
     frame, answers = Frame(width, height), questions.answers
+    for y, line in enumerate(questions.advice):
+        frame.text(0, y, fit(line, width), "accent")
+    height -= len(questions.advice)
     pitch = 2 if 2 * len(answers) - 1 <= height else 1
     rows = max(1, (height + pitch - 1) // pitch)
-    columns, column_width, left, top = 1, width, 0, 0
+    columns, column_width, left, top = 1, width, 0, len(questions.advice)
     if questions.is_numbered:
         columns = max(1, min(-(-len(answers) // rows), width // COLUMN_MIN))
         rows = max(1, min(rows, -(-len(answers) // columns)))

@@ -75,6 +75,7 @@ def test_search_lists_the_best_answer_first(text: str, slides: list[int]) -> Non
         ("wakes", 5),
         ("9", "enter a question from 2 to 12"),
         ("zebra", NO_MATCH),
+        ("zebra pause", NO_MATCH),
     ],
 )
 def test_enter_opens_the_selection_or_reports_why_not(text: str, target: int | str) -> None:
@@ -87,7 +88,8 @@ def test_deck_without_questions_says_so() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "offset", "index"), [("", 1, 4), ("", -1, 2), ("12", 1, 4), ("paus", 1, 5)]
+    ("text", "offset", "index"),
+    [("", 1, 4), ("", -1, 2), ("12", 1, 4), ("paus", 1, 5), ("zebra k8s", 1, 4)],
 )
 def test_arrows_select_among_the_listed_answers(text: str, offset: int, index: int) -> None:
     moved = QuestionInput(text).with_adjacent_answer(offset, DECK)
