@@ -51,13 +51,16 @@ def suggested_write(scene: Scene, key: str) -> KeyRequest:
 
 
 def write_offer(scene: Scene, key: str) -> Offer:
-    write = suggested_write(scene, key)
+    return offer_of_write(scene, suggested_write(scene, key))
+
+
+def offer_of_write(scene: Scene, write: KeyRequest) -> Offer:
     return Offer("write", _label(scene, write), "data", write)
 
 
 def _label(scene: Scene, request: KeyRequest) -> str:
-    key = truncate_label(escape_key(request.key))
-    return capitalized(request.row.label.format(key=key, value=request.value)) + _through(scene)
+    key, value = truncate_label(escape_key(request.key)), escape_key(request.value)
+    return capitalized(request.row.label.format(key=key, value=value)) + _through(scene)
 
 
 def data_offers(scene: Scene) -> Iterator[Offer]:

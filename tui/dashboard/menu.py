@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.observe.view.names import Action, Submenu
 from tui.actions.available import submenu_offers
-from tui.actions.data import suggested_key, write_offer
+from tui.actions.data import offer_of_write
 from tui.actions.model import (
     CANCEL,
     AdvanceExperiment,
@@ -88,9 +88,8 @@ class ActionMenu:
 
     def prompt_offers(self, scene: Scene) -> list[Offer]:
         """Return the offers of the open prompt or submenu, or an empty list if none is open."""
-        if (key := self.host.command_line.key_being_written) is not None:
-            write = write_offer(scene, key or suggested_key(scene))
-            return [replace(write, group="prompt"), CANCEL]
+        if (write := self.host.command_line.pending_write) is not None:
+            return [replace(offer_of_write(scene, write), group="prompt"), CANCEL]
         if scene.typing is not None or self.host.faults.awaits_confirmation:
             return [CANCEL]
         if self.submenu == "experiments":
@@ -174,7 +173,7 @@ class ActionMenu:
 
     def paint(self, frame: Frame, scene: Scene) -> Frame:
         """Return the frame with the open menu, or with the buttons of the write prompt."""
-        if self.host.command_line.key_being_written is not None:
+        if self.host.command_line.is_write_prompt_open:
             frame = frame.copy()
             paint_prompt_buttons(frame, self.prompt_offers(scene))
         elif self.is_open:

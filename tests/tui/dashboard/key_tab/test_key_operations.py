@@ -25,7 +25,7 @@ from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from cluster.values.replicas import ReplicaJson
 from tests.tui.dashboard.simulated_user import simulated_user
-from tests.tui.headless import FakeHands, dashboard, letters, see, see_cluster, see_notice
+from tests.tui.headless import FakeHands, dashboard, letters, see, see_cluster, see_notice, shown
 from tests.tui.story import DEAD, N4, QUIET, scene_at, view_at
 from tui.dashboard.actions import SHOWING_PAST
 from tui.dashboard.app import MasterlessApp
@@ -83,6 +83,34 @@ async def test_nothing_is_written_while_the_display_shows_the_past() -> None:
         await pilot.press("space")
         app.keys.submit_request(KeyRequest("put", "cat", "meow"))
         assert (app.displayed_scene().notice, app.keys.operations.latest) == (SHOWING_PAST, None)
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("typed", "remaining", "key", "value"),
+    [((), 2, "cat", "v1"), (("x", "enter"), 1, "x", "v1"), (("x", "enter", "C"), 1, "x", "C")],
+)
+async def test_enter_performs_the_write_that_the_prompt_shows(
+    typed: tuple[str, ...], remaining: int, key: str, value: str
+) -> None:
+    async with simulated_user() as user:
+        await user.press("w", *typed, seconds=0)
+        assert f"Write {key} = {value}" in user.screen()
+        await user.press(*["enter"] * remaining, seconds=1)
+        written = user.app.keys.operations.latest
+        assert (written.key, written.value) == (key, value)
+
+
+@pytest.mark.slow
+async def test_prompt_suggests_no_write_to_a_users_own_cluster() -> None:
+    app = writable(RecordingStore())
+    async with app.run_test(size=(120, 36)) as pilot:
+        await see_cluster(pilot)
+        await pilot.press("w", "x", "enter")
+        app.paint(app.feed.live_time())
+        assert "Value of x:" in shown(app)
+        assert "Write x =" not in shown(app)
 
 
 @pytest.mark.slow
