@@ -89,7 +89,7 @@ def plan_rerun(history: ActionHistory, view: ClusterView, now: TimeUs) -> RerunS
     of the live cluster, or else a node without a fault.
     """
     names = history.cluster.names
-    victims = [name for fault in history.faults for name in fault.nodes if name in names]
+    victims = _victims(history)
     live_master = _master_before_faults(history, view)
     spared = (name for name in names if name not in victims)
     candidates = dict.fromkeys((*victims[:1], live_master, *spared, *names))
@@ -97,6 +97,21 @@ def plan_rerun(history: ActionHistory, view: ClusterView, now: TimeUs) -> RerunS
     is_settled = 0 < history.calm_since <= now - RECOVERY_US
     live_fates = tuple(_live_fates(history, view, is_settled=is_settled))
     return RerunState(history, now, (first, second), live_master, live_fates)
+
+
+def _victims(history: ActionHistory) -> list[NodeId]:
+    names = history.cluster.names
+    return [name for fault in history.faults for name in fault.nodes if name in names]
+
+
+def _master_with_reason(state: RerunState, master: NodeId) -> str:
+    """Return a node's name, and why `plan_rerun` has chosen it as a master."""
+    victims = _victims(state.history)
+    if master in victims[:1]:
+        return f"{master}, your first victim"
+    if master == state.live_master:
+        return f"{master}, as in the live cluster"
+    return f"{master}, another victim" if master in victims else f"{master}, a node that you spared"
 
 
 def _master_before_faults(history: ActionHistory, view: ClusterView) -> NodeId:
@@ -214,7 +229,8 @@ def _results(row: list[Cell] | None) -> tuple[Result, ...]:
 
 def table_notes(state: RerunState, shown: list[int]) -> list[StyledSpan]:
     """Return the sentences below the table, most important first."""
-    rows, other_master = _rows(state, state.masters[0]), state.masters[1]
+    rows = _rows(state, state.masters[0])
+    master, other_master = (_master_with_reason(state, name) for name in state.masters)
     writes = state.history.writes
     notes: list[StyledSpan] = []
     if is_one_sample(state):
@@ -223,7 +239,8 @@ def table_notes(state: RerunState, shown: list[int]) -> list[StyledSpan]:
         )
     if None not in rows and len(set(map(_results, rows))) == 1:
         notes.append(("The designs don't differ for these actions.", "title"))
-    if None not in rows and None not in (others := _rows(state, other_master)):
+    notes.append((f"The master is {master}.", "muted"))
+    if None not in rows and None not in (others := _rows(state, state.masters[1])):
         pairs = zip(COMPARED_DESIGNS, rows, others, strict=True)
         changed = [design for design, row, other in pairs if _results(row) != _results(other)]
         if changed:

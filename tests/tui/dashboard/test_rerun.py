@@ -86,7 +86,10 @@ async def test_a_split_is_replayed_with_two_masters(local_worker: None) -> None:
         assert user.app.reruns.table.masters == ("n4", "n1")
         assert words(user.app.reruns.table) == "REFUSED KEPT KEPT LOST KEPT KEPT"
         assert "NETWORK SPLIT" not in user.screen()
+        assert "The master is n4, your first victim." in user.screen()
+        assert "With master n1, a node that you spared, the result of failover" in user.screen()
         await user.press("M", seconds=0)
+        assert "The master is n1, a node that you spared." in user.screen()
         assert words(user.app.reruns.table) == "REFUSED KEPT LOST KEPT KEPT KEPT"
 
         await user.press("u", seconds=1)  # The user can't see the cluster, so nothing is healed.
