@@ -139,7 +139,7 @@ ENTRIES: Final = (
     E(("ops/s", "operations/s", "operations"),
       "Reads and writes per second that clients sent to this node.",
       describe_operation_rate, external_definition="Client operations per second, as {} counts them.", figure="operations"),
-    E(("as replica", "records/s"),
+    E(("as replica", "replica ops/s", "other ops/s", "records/s"),
       "Reads and writes per second of this node's own records, whichever node the client called."),
     E(("hot key",),
       "A key that gets most requests. Only its replicas can serve them, so more nodes don't spread its load."),
