@@ -82,6 +82,14 @@ def test_writes_that_might_still_exist_are_not_drawn_as_lost() -> None:
     assert "lost" not in rows[0]
 
 
+def test_zero_lost_needs_an_audit_after_the_latest_fault() -> None:
+    audited = then(run("aaaa"), WritesAudited(40))
+    assert panel(audited)[2].split()[-2] == "0"
+    assert panel(then(audited, FaultInjected("kill", N1)))[2].split()[-2] == "–"
+    lossy = then(run("aaaaaa"), LOSS)
+    assert panel(then(lossy, FaultInjected("kill", N1)))[2].split()[-2] == "50"
+
+
 def test_green_mark_needs_an_audit_after_the_latest_fault() -> None:
     audited = then(run("aaaa"), WritesAudited(40))
     assert "✓" in panel(audited)[0]

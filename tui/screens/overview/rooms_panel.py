@@ -7,7 +7,7 @@ from typing import Final
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
-from tui.screens.large.rooms import paint_room_tiles
+from tui.screens.large.rooms import RoomOptions, paint_room_tiles
 from tui.screens.overview.membership_panel import membership_status, paint_membership_panel
 
 _ROWS_PER_NODE: Final = 3
@@ -23,7 +23,9 @@ def rooms_panel_height(scene: Scene) -> int:
 def paint_rooms_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw each node's rooms. If they don't fit, draw the nodes without them."""
     content = box.inset(2, 1)
-    tiles = paint_room_tiles(scene, content.width, content.height)
+    fault_times = (mark.at for mark in scene.view.marks if mark.kind == "fault")
+    options = RoomOptions(arrived_since=max(fault_times, default=None))
+    tiles = paint_room_tiles(scene, content.width, content.height, options)
     if tiles is None:
         paint_membership_panel(frame, scene, box)
         return

@@ -111,11 +111,12 @@ def paint_clients_panel(frame: Frame, scene: Scene, box: Box) -> None:
         headings["outage"] = "no acks", "muted"
     _paint_figures(frame, header, columns, headings)
     row_height = min(3, body.height // len(rows))
+    is_audited = not audit_gap(scene.view)
     for row in rows:
         lane, body = body.split_top(row_height)
         frame.text(lane.x, lane.bottom - 1, row.label, "title", bold=True)
         outcome_strip(row.lanes, row.spans, axis).paint(frame, lane.y, row_height, scene.glyphs)
-        _paint_figures(frame, lane, columns, _figures(row, audit))
+        _paint_figures(frame, lane, columns, _figures(row, is_audited=is_audited))
 
 
 def displayed_audit(view: ClusterView) -> WritesAudited:
@@ -231,13 +232,13 @@ def outcome_strip(lanes: list[ClientLane], spans: list[WriteSpan], axis: TimeAxi
     return strip
 
 
-def _figures(row: _Row, audit: WritesAudited) -> dict[str, StyledSpan]:
+def _figures(row: _Row, *, is_audited: bool) -> dict[str, StyledSpan]:
     acknowledged = sum(lane.totals.acknowledged for lane in row.lanes)
     lost = sum(span.count for span in row.spans if span.state == "lost")
     outage_us = max(lane.totals.longest_outage_us for lane in row.lanes)
     figures: dict[str, StyledSpan] = dict.fromkeys(_COLUMNS, ("–", "faint"))
     figures["acknowledged"] = f"{acknowledged:,}", ""
-    if audit.checked:
+    if lost or is_audited:
         figures["lost"] = short_number(lost), "bad" if lost else "muted"
     if outage_us >= OUTAGE_MIN_US:
         figures["outage"] = duration(outage_us, use_minutes=False), "warn"
