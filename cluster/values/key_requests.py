@@ -21,10 +21,12 @@ from cluster.values.members import NOBODY, NodeId
 from cluster.values.replicas import TypeName
 
 RequestVerb = Literal["get", "put", "delete", "increment", "insert", "remove", "lww"]
-ROUTE_SYNTAX: Final = "via NODE [r=R] [w=W] [id=ID]"
 REPLACE_OPTION: Final = "--replace"
 _ROUTE: Final = re.compile(rf"""(?:^| +)via +([nN][0-9]+|{MASTER})((?: +\w+=[^\s"']*)*) *$""")
 """The end of a request. A value such as "Paris via Lyon" doesn't match, because it names no node."""
+_LAST_OPTION: Final = re.compile(r"""\S +((?:r|w|id)=[^\s"']*) *$""")
+_WITH_FREE_TEXT: Final = ("get", "put")
+"""The verbs whose last argument can be any text without quotes, even if it ends like an option."""
 _QUORUM: Final = re.compile(r"([rw])=([1-9][0-9]{0,2})")
 
 
@@ -173,9 +175,9 @@ class KeyRequest(Struct, frozen=True):
         words: list[str] = [self.verb]
         if self.replaces_typed:
             words.append(REPLACE_OPTION)
-        words.append(f'"{self.key}"' if self.key == REPLACE_OPTION else quote(self.key))
+        words.append(_quote_unless_plain(self.key))
         if self.row.argument:
-            words.append(quote(self.value))
+            words.append(_quote_unless_plain(self.value))
         if self.node:
             options = {"r": self.r, "w": self.w, "id": self.write_id}
             words += ["via", self.node]
@@ -184,6 +186,13 @@ class KeyRequest(Struct, frozen=True):
 
     def with_default_quorums(self, quorums: Quorums) -> KeyRequest:
         return replace(self, r=self.r or quorums.r, w=self.w or quorums.w)
+
+
+def _quote_unless_plain(text: str) -> str:
+    """Return a key or a value as an argument, which must not look like an option."""
+    if text.startswith((REPLACE_OPTION, "r=", "w=", "id=")) and quote(text) == text:
+        return f"'{text}'"
+    return quote(text)
 
 
 def synopsis(verb: RequestVerb) -> str:
@@ -208,6 +217,8 @@ def parse_request(text: str) -> KeyRequest:
     if route := _ROUTE.search(arguments):
         arguments = arguments[: route.start()]
         request = _with_options(replace(request, node=NodeId(route[1].lower())), route[2].split())
+    elif request.verb not in _WITH_FREE_TEXT and (option := _LAST_OPTION.search(arguments)):
+        raise InvalidRequestError(f"an option follows the node, as in `via n1 {option[1][:20]}`.")
     first, _, rest = arguments.strip(" ").partition(" ")
     if request.verb == "put" and first == REPLACE_OPTION:
         request, arguments = replace(request, replaces_typed=True), rest
@@ -225,10 +236,10 @@ def _with_options(request: KeyRequest, words: list[str]) -> KeyRequest:
     for name, word in zip(names, words, strict=True):
         if name == "id":
             request = replace(request, write_id=_parse_write_id(request, word.partition("=")[2]))
-        elif name in ("r", "w"):
+        elif name in ("r", "w") and _QUORUM.fullmatch(word.lower()):
             request = request.with_default_quorums(parse_quorums(word))
         else:
-            raise InvalidRequestError(f"unknown option {word[:40]!r}. Use {ROUTE_SYNTAX}.")
+            raise InvalidRequestError(f"invalid option {word[:40]!r}. Use r=1, w=1 or id=ID.")
     return request
 
 
@@ -247,6 +258,8 @@ def _split_key(verb: RequestVerb, arguments: str) -> tuple[str, str]:
     if not arguments:
         raise InvalidRequestError(f"{verb} needs a key, as in `{verb} {synopsis(verb)}`.")
     if not REQUESTS[verb].argument:
+        if verb not in _WITH_FREE_TEXT and " " in arguments and not QUOTED.fullmatch(arguments):
+            raise InvalidRequestError(f"{verb} takes one key. Put a key with spaces in quotes.")
         return arguments, ""
     if quoted := QUOTED.match(arguments):
         return quoted[1], arguments[quoted.end() :]

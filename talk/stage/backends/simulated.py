@@ -318,6 +318,8 @@ class SimulatedBackend:
         return f"counted the answers in {room}"
 
     def _check_for_lost_writes(self, world: AuditedSimulation) -> ActionSummary:
+        if not world.players.acknowledged:
+            raise TalkBackendError("`audit` reads quiz answers back, but none was acknowledged")
         world.players.is_auditing = True
         with world.tolerate_one_node_down():
             description = "a stable cluster; end the faults before `audit`"

@@ -76,15 +76,22 @@ def test_spelling_without_a_route_keeps_its_meaning(parse, text, meaning) -> Non
         ("insert box via n1", "needs an element"),
         ("lww cat via n1", "needs a value"),
         ("delete via n1", "needs a key"),
-        ("delete cat via n1 w=0", "invalid quorums"),
+        ("delete cat via n1 w=0", "invalid option"),
         ("delete cat via n1 w=1 w=2", "only once"),
-        ("delete cat via n1 q=1", "unknown option"),
+        ("delete cat via n1 q=1", "invalid option"),
+        ("delete a b via n1", "in quotes"),
         ("put a b via n1 id=7", "takes no id"),
     ],
 )
 def test_invalid_request_names_its_cause(parse, text: str, message: str) -> None:
     with pytest.raises((InvalidRequestError, ReplayLinkError, DeckError), match=message):
         parse(text)
+
+
+@pytest.mark.parametrize("text", ["delete c w=1", "lww c x w=1", "increment c 5 id=a"])
+def test_option_without_a_node_does_not_become_part_of_a_value(text: str) -> None:
+    with pytest.raises(InvalidRequestError, match="via"):
+        parse_request(text)
 
 
 @pytest.mark.parametrize("parse", [in_link, in_cue])
