@@ -6,7 +6,7 @@ gives each write a number, and writes that number instead. An increment adds a b
 - A write is applied if the key has its number in the end, or if a later write has replaced it on
   purpose. That later write must be saved or applied.
 - A put or a delete replaces the values that it has read. Under a master, a put without a successful read
-  replaces what the master stored. An LWW update replaces all earlier LWW updates.
+  replaces what the master stored. An LWW update replaces what its acknowledging nodes stored.
 - A delete is applied unless the key ends with a value that the delete had read. Under a master, which
   orders all writes, any earlier value counts.
 """
@@ -21,6 +21,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.experiments.compare.rerun import WriteOutcome
+from cluster.protocol.records.merged_values import discarded_dots
 from cluster.protocol.records.typed_records import type_and_value
 from cluster.protocol.records.versions import Versions, live_siblings
 from cluster.values.action_history import Answer
@@ -34,7 +35,7 @@ class ReplayedWrite(Struct, frozen=True):
     number: int
     answer: Answer
     overwrites: Numbers
-    """The writes that a put or a delete has replaced, if it was applied."""
+    """The writes that a put, a delete or an LWW update has replaced, if it was applied."""
 
 
 class Numbering:
@@ -74,6 +75,12 @@ class Numbering:
                 counts[int(sibling.value or b"")] = 1
         return counts
 
+    def discarded(self, versions: Versions) -> Numbers:
+        """Return the writes that lose under last-write-wins. No write has replaced them."""
+        dots = discarded_dots(versions)
+        losers = (each for each in versions.siblings if (each.actor, each.counter) in dots)
+        return frozenset().union(*(self.count(Versions({}, (each,))) for each in losers))
+
     def _count_typed(self, type_name: str, value: Any) -> Counter[int]:
         if type_name != "counter":
             return Counter(map(int, value if type_name == "set" else [value]))
@@ -111,4 +118,4 @@ def decide_fates(
 def _replaces(later: ReplayedWrite, write: ReplayedWrite) -> bool:
     if later.request.key != write.request.key or write.answer == "refused":
         return False
-    return write.number in later.overwrites or later.request.verb == write.request.verb == "lww"
+    return write.number in later.overwrites

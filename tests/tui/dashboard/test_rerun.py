@@ -106,10 +106,14 @@ async def test_a_split_is_replayed_with_two_masters(local_worker: None) -> None:
             ("split n1,n2", 6, "increment a via n1", "increment a via n4"),
             "REFUSED KEPT KEPT LOST KEPT KEPT",
         ),
+        (
+            ("split n1,n2", 6, "lww a B via n1", "lww a C via n4"),
+            "REFUSED KEPT KEPT LOST LOST KEPT",
+        ),
         (("isolate n4", 6, "put a 1 via n4 w=1", "wipe n4"), "REFUSED LOST LOST"),
         (("put a 1 via n1", "kill n4", 6, "put a 1 via n1"), "KEPT KEPT KEPT KEPT KEPT KEPT"),
     ],
-    ids=["delete", "counter", "wipe", "no difference"],
+    ids=["delete", "counter", "lww", "wipe", "no difference"],
 )
 async def test_each_kind_of_write_has_a_result(steps, expected: str, local_worker: None) -> None:
     async with simulated_user(setup=QUIET) as user:

@@ -6,6 +6,7 @@ The judge follows dots and contexts, whereas the replay follows the numbers in t
 from __future__ import annotations
 
 import re
+from functools import reduce
 from contextlib import suppress
 
 import pytest
@@ -16,9 +17,9 @@ from cluster.experiments.compare.rerun import COMPARED_DESIGNS, Rerun
 from cluster.experiments.compare.rerun_simulation import Replay
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.messages import DeleteRequest, GetRequest, PutRequest, UpdateRequest
-from cluster.protocol.records.crdt import CounterAdd, SetAdd
+from cluster.protocol.records.crdt import CounterAdd, LwwSet, SetAdd
 from cluster.protocol.records.typed_records import type_and_value
-from cluster.protocol.records.versions import Sibling, Versions
+from cluster.protocol.records.versions import EMPTY, Sibling, Versions, merge
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.manual_requests import TIMEOUT_US, ManualRequest
@@ -43,6 +44,8 @@ class Write:
         self.answer = "REFUSED"
         self.sibling: Sibling | None = None
         """The version that a put created."""
+        self.followers: list[Write] = []
+        """The LWW updates that were applied to a record with this update's value."""
 
 
 class Witness:
@@ -61,6 +64,10 @@ class Witness:
             return self._ask(name, message, then)
         write = self.writes[-1]
         write.message = message
+        if isinstance(getattr(message, "update", None), LwwSet):
+            self._stored_before = {
+                host.name: self._lww_value(host, message.key) for host in self.world.hosts.values()
+            }
         write.answer = "UNKNOWN" if self.world.takes(name) else "REFUSED"
 
         def on_response(response) -> None:
@@ -68,9 +75,23 @@ class Witness:
                 words = {"ok": "SAVED", "maybe written": "UNKNOWN"}
                 write.answer = words.get(getattr(response, "outcome", ""), "REFUSED")
             self._find_versions()
+            if isinstance(getattr(message, "update", None), LwwSet):
+                self._note_followed(write, getattr(response, "replicas", ()))
             then(response)
 
         return self._ask(name, message, on_response)
+
+    def _lww_value(self, host, key: bytes) -> object:
+        record = host.disk.record(partition_of(key, self.world.config.ring.partitions), key)
+        return record and type_and_value(record.versions)[1]
+
+    def _note_followed(self, write: Write, nodes) -> None:
+        nodes = nodes or self._stored_before
+        seen = [self._stored_before.get(name) for name in nodes]
+        for earlier in self.writes[: self.writes.index(write)]:
+            update = getattr(earlier.message, "update", None)
+            if isinstance(update, LwwSet) and update.value in seen:
+                earlier.followers.append(write)
 
     def _find_versions(self) -> None:
         for write in self.writes:
@@ -120,8 +141,12 @@ class Witness:
             return any(value // amount % 2**sends for value in values)
         if isinstance(message.update, SetAdd):
             return any(set(message.update.elements) <= set(value) for value in values)
-        newer = [each.message.update.value for each in (write, *later)]
-        return any(value in newer for value in values) or "SAVED" in [w.answer for w in later]
+        record, value = reduce(merge, self.records(write), EMPTY), ("lww", message.update.value)
+        if any(type_and_value(Versions({}, (each,))) == value for each in record.siblings):
+            return type_and_value(record) == value
+        return any(
+            each.answer == "SAVED" or self._is_kept(each, [], []) for each in write.followers
+        )
 
     def _is_replaced(self, write: Write, later: list[Write]) -> bool:
         for index, each in enumerate(later, 1):
