@@ -103,6 +103,8 @@ class ReplicaJson(Struct, frozen=True):
     """None for plain values, for values that an observer withholds, and from earlier releases."""
     discarded: tuple[tuple[str, int], ...] = ()
     """The actor and the counter of each sibling that loses under last-write-wins."""
+    updates_seen: Context = {}
+    """If a counter, a set or a map is concurrent with a tombstone, the versions that its updates saw."""
 
     @property
     def version_ids(self) -> tuple[tuple[str, int], ...]:

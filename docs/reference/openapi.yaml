@@ -53,6 +53,8 @@ paths:
           is wrong. Such a record has no siblings, and this request doesn't start its repair. For a typed value,
           `merged` has the `kind` and the start of the `value` that a read of this record returns, and a counter's
           `subtotals` by node. `discarded` lists the actor and the counter of each sibling that loses under last-write-wins.
+          If a counter, a set or a map is the sibling of a tombstone, `updates_seen` is the version vector that
+          its updates had seen.
         schema:
           type: string
           enum:

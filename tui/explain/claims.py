@@ -26,6 +26,7 @@ from cluster.observe.view.format import counted, duration, join_spaced
 from cluster.observe.view.glyphs import Glyphs
 from tui.draw.frame import StyledSpan
 from tui.explain.ring_state import sides_in_order
+from tui.explain.stages import scene_incident
 from tui.scene import Scene
 
 ClaimMark = Literal["yes", "no", "open", "pending"]
@@ -131,13 +132,15 @@ def _check_own_writes(scene: Scene) -> GuaranteeResult | None:
     fates = [write.fate for write in writes]
     if not fates:
         return None
+    incident = scene_incident(scene)
+    since = incident.began if incident is not None else 0
     mark: ClaimMark = "yes"
     count, state = 0, "lost"
     if "lost" in fates:
         mark, count = "no", fates.count("lost")
     elif "missing" in fates:
         mark, count, state = "open", fates.count("missing"), "missing"
-    elif discarded := sum(write.is_discarded for write in writes):
+    elif discarded := sum(write.is_discarded and write.began >= since for write in writes):
         mark, count, state = "no", discarded, "discarded"
     elif _is_data_missing(scene):
         mark = "pending"

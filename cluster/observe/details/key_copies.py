@@ -161,6 +161,11 @@ class NodeCopy(Struct, frozen=True):
         return kinds.pop() if len(kinds) == 1 else ""
 
     @property
+    def outlives_delete(self) -> bool:
+        """Whether the merged value has a tombstone as its sibling, which reads ignore."""
+        return self.merged is not None and len(self.live_versions) < len(self.versions)
+
+    @property
     def subtotals(self) -> dict[str, int]:
         """What each node has added to a counter."""
         return self.merged.subtotals if self.merged is not None else {}
@@ -480,6 +485,8 @@ def _remark_on_value(copy: NodeCopy) -> tuple[str, Tone] | None:
         return ("unmerged", "muted") if copy.is_mergeable else ("siblings", "warn")
     if lost := (*copy.dropped, *map(unquoted_text, copy.discarded)):
         return f"lost {shortened(lost[0], copy.known_values)}", "bad"
+    if copy.outlives_delete:
+        return "beat a delete", "warn"
     if copy.is_repaired:
         return "repaired", "good"
     if copy.subtotals and copy.is_replica:

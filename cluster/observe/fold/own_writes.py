@@ -6,6 +6,7 @@ can still be on its way to a disk, so a second audit has to confirm the result. 
 again after all, the write is no longer lost.
 
 The nodes purge a tombstone, so a delete is lost only if a disk also has a value that it had removed.
+That value can also return as a part of a concurrent update of a counter or a set.
 """
 
 from __future__ import annotations
@@ -77,13 +78,33 @@ def apply_record(
     writes: OwnWrites, key: str, record: ReplicaJson, architecture: ArchitectureName
 ) -> OwnWrites:
     """Return the writes after one node's record of a key was read."""
-    return tuple(
-        _with_record(write, record, architecture) if write.key == key else write for write in writes
-    )
+
+    def judged(write: OwnWrite) -> OwnWrite:
+        if _is_restored(write, record, writes):
+            return replace(write, fate="lost", is_undone=True, absent_since=write.began + 1)
+        return _with_record(write, record, architecture)
+
+    return tuple(judged(write) if write.key == key else write for write in writes)
+
+
+def _is_restored(delete: OwnWrite, record: ReplicaJson, writes: OwnWrites) -> bool:
+    """Return whether an update beside a delete's tombstone was built on a value that it removed."""
+    if not record.updates_seen or not delete.is_delete:
+        return False
+    if version_id_of(delete.version) not in map(version_id_of, record.siblings):
+        return False
+    earlier = (each for each in writes if each.key == delete.key and each.began < delete.began)
+    shared = [
+        each
+        for each in earlier
+        if includes(record.updates_seen, each.dot) and includes(delete.removes, each.dot)
+    ]
+    # If the update saw an earlier delete last, it started from an empty value.
+    return bool(shared) and shared[-1].is_partial
 
 
 def _with_record(write: OwnWrite, record: ReplicaJson, architecture: ArchitectureName) -> OwnWrite:
-    if write.fate == "replaced":
+    if write.fate == "replaced" or write.is_undone:
         return write
     name = NodeId(record.node)
     if (write.version.actor, write.version.counter) in record.discarded:
@@ -103,7 +124,7 @@ def _is_replaced(write: OwnWrite, record: ReplicaJson, architecture: Architectur
     later = [each for each in record.siblings if each.written_at > version.written_at]
     match architecture:
         case "masterless" | "single" | "primary":
-            return includes(record.context, {version.actor: version.counter})
+            return includes(record.context, write.dot)
         case "majority":
             return bool(later)
         case "failover":  # A master that never had the write discards it instead of replacing it.
@@ -111,7 +132,7 @@ def _is_replaced(write: OwnWrite, record: ReplicaJson, architecture: Architectur
 
 
 def _without_holder(write: OwnWrite, name: NodeId) -> OwnWrite:
-    if name not in write.holders:
+    if name not in write.holders or write.is_undone:
         return write
     holders = write.holders - {name}
     if holders:

@@ -40,6 +40,17 @@ class OwnWrite(Struct, frozen=True, gc=False):
     """
     removes: Context = {}
     """The versions that a delete has removed, as a version vector."""
+    is_undone: bool = False
+    """Whether a concurrent update has restored a typed value that a delete had removed."""
+
+    @property
+    def dot(self) -> Context:
+        return {self.version.actor: self.version.counter}
+
+    @property
+    def is_partial(self) -> bool:
+        """Whether the write changes only a part of a value, so that it replaces no earlier write."""
+        return self.version.kind in ("counter", "set", "map")
 
     @property
     def is_delete(self) -> bool:
@@ -48,6 +59,12 @@ class OwnWrite(Struct, frozen=True, gc=False):
 
 def unrepaired_losses(writes: tuple[OwnWrite, ...]) -> tuple[OwnWrite, ...]:
     """Return the lost writes whose keys the user hasn't written again since the loss."""
-    latest = {write.key: write.began for write in writes}
     lost = (write for write in writes if write.fate == "lost")
-    return tuple(write for write in lost if latest[write.key] < write.absent_since)
+    return tuple(write for write in lost if not any(_repairs(each, write) for each in writes))
+
+
+def _repairs(later: OwnWrite, lost: OwnWrite) -> bool:
+    """A further increment leaves a wrong total wrong, and doesn't remove a value that came back."""
+    if later.key != lost.key or later.began < lost.absent_since:
+        return False
+    return not later.is_partial or not (lost.is_partial or lost.is_delete)

@@ -4,11 +4,20 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.protocol.records.crdt import Counter, CrdtState, Dot, Lww, to_json_value, type_name
+from cluster.protocol.records.crdt import (
+    AddWinsSet,
+    Counter,
+    CrdtState,
+    Dot,
+    FieldMap,
+    Lww,
+    to_json_value,
+    type_name,
+)
 from cluster.protocol.records.typed_records import decode_crdt_state, merged_crdt_state
 from cluster.protocol.records.versions import Versions, node_of_actor
 from cluster.values.members import natural_sort_key
-from cluster.values.replicas import MergedValue
+from cluster.values.replicas import Context, MergedValue
 from cluster.values.typed_text import typed_text
 
 SHOWN_BYTES_MAX: Final = 256
@@ -53,6 +62,16 @@ def _subtotals(counter: Counter) -> dict[str, int]:
         node = node_of_actor(actor)
         totals[node] = totals.get(node, 0) + amount
     return {node: totals[node] for node in sorted(totals, key=natural_sort_key)}
+
+
+def seen_despite_delete(versions: Versions) -> Context:
+    """Return the versions that a typed value was built on, if it is the sibling of a tombstone. An
+    update stores the whole value, so it restores those versions even if the delete removed them.
+    """
+    if all(sibling.value is not None for sibling in versions.siblings):
+        return {}
+    state = merged_crdt_state(versions)
+    return state.seen.upto if isinstance(state, Counter | AddWinsSet | FieldMap) else {}
 
 
 def discarded_dots(versions: Versions) -> tuple[Dot, ...]:

@@ -41,6 +41,8 @@ def lost_delete(moment: Moment) -> Caption | None:
 
 def concurrent_write(moment: Moment) -> Caption | None:
     """Explain why a value outlives a delete. A master keeps only one of the two instead."""
+    if moment.newest and all(copy.outlives_delete for copy in moment.newest):
+        return _concurrent_update(moment, moment.newest[0])
     deleted = [copy for copy in moment.newest if _has_tombstone(copy)]
     written = [copy for copy in moment.newest if not copy.is_deleted]
     if not deleted or not written or not moment.is_masterless:
@@ -54,6 +56,14 @@ def concurrent_write(moment: Moment) -> Caption | None:
         first = f"The tombstone and {value} are siblings."
     text = caption("tombstone", "warn", (first, second))
     return text.stating(_tombstone_on(deleted[:1]), stored_on(written[:1]))
+
+
+def _concurrent_update(moment: Moment, copy: NodeCopy) -> Caption:
+    first = f"A concurrent update beat the delete, so {moment.key} is {live_value_phrase(copy)}."
+    second = "An update of a CRDT can restore deleted parts."
+    if copy.kind == "lww":
+        second = "Even in a CRDT, a delete removes only what it saw."
+    return caption("CRDT", "warn", (first, second)).stating(stored_on([copy]))
 
 
 def deleted_value(moment: Moment) -> Caption | None:

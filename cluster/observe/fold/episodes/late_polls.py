@@ -93,6 +93,7 @@ def _copy_at(
         arrivals=tuple(earlier),
         merged=None,
         discarded=(),
+        updates_seen={},
     )
     return ObservedCopy(then, changed_at=snapshot.at, history=context)
 

@@ -11,6 +11,7 @@ from cluster.config import SECOND
 from cluster.observe.details import key_copies
 from cluster.observe.health.findings import assess_health, cluster_state
 from cluster.observe.health.verdict import brief_verdict
+from cluster.sim.interactive.commands import ObserveKey
 from tests.system.truth.judges.picture_checks import PictureCheck
 from tests.system.truth.runs.request_run import RequestRun
 from tui.explain.caption import merges
@@ -85,6 +86,49 @@ def test_next_write_ends_the_notice_of_a_discarded_write() -> None:
     run = RequestRun(*LWW, "lww cat C via n3", 2).played()
     assert run.cards == {(("C",), "replica")}
     assert "discarded" not in brief_verdict(run.view, run.now, 118).text
+
+
+def test_discarded_write_is_named_while_another_key_is_followed() -> None:
+    run = RequestRun(*LWW[:-2]).played()
+    run.send(ObserveKey("dog"))
+    run.run("heal", 8)
+    assert "discarded a write to cat" in brief_verdict(run.view, run.now, 118).text
+
+
+def test_discarded_write_is_not_blamed_on_a_later_failure() -> None:
+    run = RequestRun(*LWW, 10, "kill n5", 5, "start n5", 8).played()
+    assert not any("discarded" in each.figure for each in check_guarantees(run.scene))
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "value"),
+    [("increment cat 5", "increment cat 4", "9"), ("insert cat jam", "insert cat tea", "jam, tea")],
+)
+def test_update_that_brings_a_deleted_value_back_is_a_loss(first, second, value) -> None:
+    steps = f"{first} via n1", *in_split(second, "delete cat")
+    run = checked(*steps).run
+    assert run.cards == {((value,), "beat a delete")}
+    assert "deleted parts" in run.caption
+    assert run.fates == ["replaced", "stored", "lost"]
+    assert cluster_state(run.view, run.now) == "DATA LOSS"
+    later = RequestRun(*steps, f"{second} via n3", 3).played()
+    assert cluster_state(later.view, later.now) == "DATA LOSS"
+    repaired = RequestRun(*steps, "delete cat via n3", 3).played()
+    assert cluster_state(repaired.view, repaired.now) == "HEALTHY"
+
+
+def test_update_that_started_from_an_earlier_delete_brings_nothing_back() -> None:
+    earlier = "increment cat 5 via n1", "delete cat via n1", "split n1,n2", 6
+    concurrent = "increment cat 4 via n1", "increment cat 2 via n4", "delete cat via n4"
+    run = RequestRun(*earlier, *concurrent, "heal", 6).played()
+    assert {values for values, _ in run.cards} == {("4",)}
+    assert "lost" not in run.fates
+
+
+def test_later_increment_does_not_end_the_alarm_about_a_lost_one() -> None:
+    loss = "isolate n1", 6, "increment cat 5 via n1 w=1", 1, "wipe n1", "heal", "start n1", 8
+    run = RequestRun(*loss, "increment cat 1 via n1", 3).played()
+    assert cluster_state(run.view, run.now) == "DATA LOSS"
 
 
 def test_equal_siblings_are_both_drawn() -> None:

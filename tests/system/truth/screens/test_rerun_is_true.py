@@ -6,8 +6,8 @@ The judge follows dots and contexts, whereas the replay follows the numbers in t
 from __future__ import annotations
 
 import re
-from functools import reduce
 from contextlib import suppress
+from functools import reduce
 
 import pytest
 from msgspec.structs import replace

@@ -96,6 +96,8 @@ def _shorter_notes(copy: NodeCopy) -> tuple[str, ...]:
         return f"hint {' '.join(copy.hints_for)}", "hint"
     if copy.dropped or copy.discarded:
         return "lost a write", "lost one"
+    if copy.outlives_delete:
+        return "beat delete", "beat del"
     if copy.is_repaired:
         return ("fixed",)
     if copy.subtotals and copy.is_replica:

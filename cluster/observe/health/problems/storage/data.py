@@ -89,6 +89,8 @@ def check_own_writes(assessment: Assessment) -> Iterator[Finding]:
         impact = f"Your {singular_or_plural(lost, 'delete', 'deletes')} of {target} {singular_or_plural(lost, 'is', 'are')} lost"
         next_step = f"delete {', '.join(keys)} again"
         cause = "a deleted value has outlived every tombstone"
+        if all(write.is_undone for write in lost):
+            cause = "a concurrent update has restored the value"
         yield diagnosed_finding(
             "data-lost", impact, cause, subcode="own-writes", next_step=next_step
         )
@@ -97,17 +99,22 @@ def check_own_writes(assessment: Assessment) -> Iterator[Finding]:
     if len(lost) > 1:
         impact = f"{len(lost)} of your writes to {target} are lost"
     cause = f"no disk has {singular_or_plural(lost, 'it', 'them')} any more"
-    yield diagnosed_finding(
-        "data-lost", impact, cause, subcode="own-writes", next_step=f"write {', '.join(keys)} again"
-    )
+    next_step = f"write {', '.join(keys)} again"
+    if any(write.is_partial for write in lost):
+        next_step = f"delete {', '.join(keys)}, and write the whole value again"
+    yield diagnosed_finding("data-lost", impact, cause, subcode="own-writes", next_step=next_step)
 
 
 def check_last_write_wins(assessment: Assessment) -> Iterator[Finding]:
-    """Report that the newest record of the followed key has a write that no read returns."""
+    """Report that the followed key, or one that the user wrote, has a write that no read returns."""
     followed = assessment.view.followed
     records = [copy.held for copy in followed.copies.values() if copy.held is not None]
+    own = assessment.view.clients.own_writes
+    keys = [each.key for each in own if each.is_discarded and each.fate == "stored"]
     if any(each.discarded and not _is_superseded(each, records) for each in records):
-        key = truncate_label(escape_key(followed.key))
+        keys.append(followed.key)
+    if keys:
+        key = truncate_label(escape_key(keys[-1]))
         yield info_finding("lww-discarded", f"Last-write-wins discarded a write to {key}")
 
 
