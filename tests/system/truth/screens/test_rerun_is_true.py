@@ -44,6 +44,8 @@ class Write:
         self.answer = "REFUSED"
         self.sibling: Sibling | None = None
         """The version that a put created."""
+        self.context: dict[str, int] = {}
+        """The version vector of the response."""
         self.followers: list[Write] = []
         """The LWW updates that were applied to a record with this update's value."""
 
@@ -73,6 +75,7 @@ class Witness:
         def on_response(response) -> None:
             if response is not None and self.world.now < write.deadline:
                 words = {"ok": "SAVED", "maybe written": "UNKNOWN"}
+                write.context = getattr(response, "context", {})
                 write.answer = words.get(getattr(response, "outcome", ""), "REFUSED")
             self._find_versions()
             if isinstance(getattr(message, "update", None), LwwSet):
@@ -144,6 +147,8 @@ class Witness:
         record, value = reduce(merge, self.records(write), EMPTY), ("lww", message.update.value)
         if any(type_and_value(Versions({}, (each,))) == value for each in record.siblings):
             return type_and_value(record) == value
+        if not has_master:
+            return all(record.context.get(actor, 0) >= n for actor, n in write.context.items())
         return any(
             each.answer == "SAVED" or self._is_kept(each, [], []) for each in write.followers
         )
