@@ -1,9 +1,10 @@
 // Displays a PageStatus of masterless/site/content.py. Elements are updated in place, so that the focus, a
 // touch in progress and a screen reader's position survive each update.
-/* exported showContent, isVisible, expectSelection, revealCard, revealMoreActions */
+/* exported showContent, isVisible, expectSelection, revealCard, revealMoreActions, offerReadOn, readOn */
 "use strict";
 
 const PLACES = ["views", "choices", "actions", "more", "dock"];
+const HIDDEN_MIN_PX = 6; // Less than this cuts no letter.
 const element = (id) => document.getElementById(id);
 const create = (tag, className = "", textContent = "") => Object.assign(document.createElement(tag), { className, textContent });
 const isVisible = (target) => target.checkVisibility({ visibilityProperty: true });
@@ -95,6 +96,32 @@ function revealCard() {
   for (const target of [element("card"), element("text").firstChild]) target?.scrollIntoView({ block: "nearest" });
 }
 
+// Returns how many pixels of the card lie behind the dock, or of a verdict that the dock cuts.
+function hiddenHeight() {
+  const dock = element("bottom").getBoundingClientRect();
+  const boxes = [...document.querySelectorAll("#text > :last-child, #choices .buttons")].map((end) => end.getBoundingClientRect());
+  const verdict = element("verdict").getBoundingClientRect();
+  if (element("verdict").textContent && verdict.top < dock.top - HIDDEN_MIN_PX) boxes.push(verdict);
+  if (dock.bottom < innerHeight - 1) return 0; // The dock is part of the page, and covers nothing.
+  return Math.max(0, ...boxes.map((box) => box.bottom - dock.top));
+}
+
+// Shows a button above the dock while the text continues behind it. A list and a challenge scroll by themselves.
+function offerReadOn() {
+  const { mode, challenge } = document.body.dataset;
+  element("read-on").hidden = mode === "list" || challenge === "true" || hiddenHeight() < HIDDEN_MIN_PX;
+}
+
+// Scrolls to the end of the text, but not past a line that the visitor hasn't seen.
+function readOn() {
+  const [panel, stage, button] = ["panel", "stage", "read-on"].map((id) => element(id).getBoundingClientRect());
+  const isBeside = panel.left >= stage.right;
+  const top = isBeside ? panel.top : Math.min(stage.bottom, stage.height);
+  const distance = Math.min(hiddenHeight() + HIDDEN_MIN_PX, Math.max(button.top - top, button.height));
+  (isBeside ? element("panel") : window).scrollBy(0, distance);
+  offerReadOn();
+}
+
 // Scrolls to a new card, to a new selection or to the actions of a newly selected node.
 function revealChanges(before, after) {
   const chosen = ({ groups }, isWanted) => groups.filter(isWanted).flatMap((group) => group.buttons).find((button) => button.chosen)?.id;
@@ -162,5 +189,6 @@ function showContent(status) {
   // A new claim, a longer label or a notice can push the actions behind the dock.
   if (hadActionsInView && !hasActionsInView()) document.querySelector("[data-group=needed]")?.scrollIntoView({ block: "nearest" });
   revealChanges(shown, status);
+  offerReadOn();
   shown = status;
 }

@@ -1,6 +1,6 @@
 // The page around the dashboard. Python runs in worker.js, and masterless/site/bridge.py describes the
 // messages. Text from Python or from the URL is only ever assigned as text.
-/* global element, isVisible, terminal, openTerminal, focusKeys, showRegions, showContent, showDiagram, expectSelection, revealCard, revealMoreActions */
+/* global element, isVisible, terminal, openTerminal, focusKeys, showRegions, showContent, showDiagram, expectSelection, revealCard, revealMoreActions, offerReadOn, readOn */
 "use strict";
 
 const WORKER = new URL("worker.js", document.currentScript.src);
@@ -114,6 +114,7 @@ function press({ target, detail }) {
     type(":");
     return terminal.focus();
   }
+  if (target.id === "read-on") return readOn();
   if (target.closest("summary")) return revealMoreActions();
   const button = target.closest("[data-button]");
   if (detail < 2) firstPressed = button?.dataset.button;
@@ -130,6 +131,7 @@ function reportPictureSize([{ contentRect: { width, height } }]) {
   if (width && height) send({ type: "picture", size: [Math.floor(width), Math.floor(height)] });
   const { mode, challenge } = document.body.dataset;
   if (mode === "tutorial" && challenge === "false") revealCard(); // A taller picture can cover the card.
+  offerReadOn();
 }
 
 async function start() {
@@ -153,6 +155,7 @@ async function start() {
   reportVisibility();
   document.addEventListener("visibilitychange", reportVisibility);
   document.addEventListener("click", press);
+  for (const name of ["scroll", "resize"]) addEventListener(name, offerReadOn, { capture: true });
   new ResizeObserver(reportPictureSize).observe(element("diagram"));
   addEventListener("storage", ({ key }) => key === PROGRESS_KEY && send({ type: "progress", text: storedProgress() }));
   addEventListener("hashchange", () => {

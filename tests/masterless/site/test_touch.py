@@ -15,7 +15,7 @@ from masterless.site import content
 from masterless.site.content import ButtonGroup, Card, PageButton, PageStatus, plain_card
 from masterless.site.pictures.diagram import diagram_to_svg
 from tests.masterless.site.hosting import PATIENCE_S, serve
-from tests.masterless.site.phone import IS_UNCOVERED, PHONE
+from tests.masterless.site.phone import IS_UNCOVERED, PHONE, SIDEWAYS
 from tests.support.chromium import NEEDS_CHROMIUM, Page, chromium
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram
 from tui.draw.node_box import NodeBox
@@ -75,6 +75,44 @@ async def test_a_new_explanation_is_not_hidden_under_the_picture(page: Page) -> 
     is_moved = await is_revealed(plain_card("Writing…", caption="Step 1", story="1"))
     assert not is_moved, "the page moved although the visitor did nothing"
     assert await is_revealed(plain_card("Written", caption="Step 2", story="2"))
+
+
+async def test_a_button_leads_to_the_text_that_the_dock_hides(page: Page) -> None:
+    async def show(paragraphs: int) -> None:
+        card = plain_card("Title", *["A sentence."] * paragraphs, caption=f"Step {paragraphs}")
+        groups = (content.main_buttons(PageButton("next", "Next")),)
+        status = PageStatus(mode="tutorial", picture="diagram", card=card, groups=groups)
+        await page.evaluate(f"showContent({msgspec.json.encode(status).decode()})")
+
+    is_offered = "isVisible(element('read-on'))"
+    await page.evaluate("document.body.dataset.state = 'live'")
+    for size in (PHONE, SIDEWAYS):
+        await page.viewport(*size, phone=True)
+        await show(1)
+        assert not await page.evaluate(is_offered)
+        await show(12)
+        assert await page.evaluate(f"{IS_UNCOVERED}('#read-on')")
+        await page.evaluate(f"for (let i = 0; i < 5 && {is_offered}; i++) readOn()")
+        assert not await page.evaluate(is_offered)
+        assert await page.evaluate(f"{IS_UNCOVERED}('#text > :last-child')")
+
+
+async def test_the_front_page_shows_its_whole_verdict(page: Page) -> None:
+    card = plain_card(
+        "Can you make it lose data?",
+        "A client writes to servers, called nodes. cart = milk is stored on n1, n2 and n5.",
+        "The ring divides all keys into partitions, and shows which nodes store each.",
+        caption="masterless · a live, simulated database",
+    )
+    labels = {"kill": "Kill a node", "split": "Split the network", "add": "Add a node"}
+    labels |= {"introduction": "Introduction", "tutorial": "Start the tutorial"}
+    groups = (content.main_buttons(*(PageButton(*each) for each in labels.items())),)
+    verdict = "5 equal nodes are serving, and any one can fail."
+    status = PageStatus(picture="diagram", verdict=verdict, card=card, groups=groups)
+    await page.evaluate("document.body.dataset.state = 'live'")
+    await page.evaluate("""element('diagram').innerHTML = '<i class="arc client"></i>'""")
+    await page.evaluate(f"showContent({msgspec.json.encode(status).decode()})")
+    assert await page.evaluate(f"{IS_UNCOVERED}('#verdict')")
 
 
 async def test_the_picture_and_more_actions_fit_a_short_screen(page: Page) -> None:
