@@ -80,6 +80,14 @@ class StoredValue(NamedTuple):
     """The text in place of a missing value, such as "no value"."""
 
 
+def with_tombstone_as_note(stored: StoredValue) -> StoredValue:
+    """Move a tombstone from among its siblings to the note, where a narrow card can spell it out."""
+    if stored.kind != "siblings" or stored.is_last_known or stored.values.count(TOMBSTONE) != 1:
+        return stored
+    values = tuple(value for value in stored.values if value != TOMBSTONE)
+    return stored._replace(values=values, notes=(f"+ {TOMBSTONE}", "+ delete", *stored.notes))
+
+
 _VALUE_STYLES: Final[dict[ValueKind, CellStyle]] = {
     "current": CellStyle("badge", "accent", bold=True),
     "concurrent": CellStyle("badge", "gossip", bold=True),

@@ -31,10 +31,8 @@ def sibling_texts(values: Sequence[str]) -> list[str]:
     texts, count = [" / ".join(values), "/".join(values)], len(values)
     if TOMBSTONE not in values:
         return [*texts, f"{count} values", f"{count} vals"]
-    for word in _TOMBSTONE_NAMES:
-        renamed = (word if value == TOMBSTONE else value for value in values)
-        texts.append("/".join(renamed))
-    return [*texts, f"{count} siblings", f"{count} sibs"]
+    renamed = "/".join("deleted" if value == TOMBSTONE else value for value in values)
+    return [*texts, renamed, f"{count} siblings", f"{count} sibs"]
 
 
 @lru_cache(maxsize=32)

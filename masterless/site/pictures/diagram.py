@@ -28,9 +28,11 @@ from masterless.site.pictures.message_drawing import draw_messages
 from masterless.site.pictures.ring_drawing import draw_ring
 from masterless.site.pictures.svg import Markup, Point, centred_text, element, rectangle
 from tui.draw.cluster_diagram import ClusterDiagram
-from tui.draw.node_box import NodeBox, StoredValue
+from tui.draw.node_box import NodeBox, StoredValue, with_tombstone_as_note
 from tui.draw.panel import first_fitting
 
+HEADING_COLUMNS: Final = 11
+"""Characters that fit in a card's header, for the node's name and its caption."""
 _SIBLING_COLUMNS: Final = 4
 _NOTE_COLUMNS: Final = 13
 _SIBLINGS_MAX: Final = 3
@@ -72,7 +74,7 @@ def _node(node: NodeBox, layout: NodeLayout) -> Markup:
             centred_text(node.share, Point(0, 9), size=13, width=CARD_WIDTH + 8, style="note")
         ]
     else:
-        content = list(_stored_value(node.stored, node.caption))
+        content = list(_stored_value(with_tombstone_as_note(node.stored), node.caption))
     at = layout.centres[node.name]
     return element(
         "g",
@@ -104,7 +106,6 @@ def _stored_value(stored: StoredValue, caption: str) -> Iterator[Markup]:
     values = stored.values
     if len(values) > _SIBLINGS_MAX:
         values = (counted(len(values), "value"),)
-    style = f"{stored.kind} last-known" if stored.is_last_known else stored.kind
     room = CARD_WIDTH - 6
     if stored.placeholder:
         yield rectangle(Point(0, 2), room - 2, 20, corner=6, style="gap")
@@ -115,6 +116,8 @@ def _stored_value(stored: StoredValue, caption: str) -> Iterator[Markup]:
         at = Point(width * (index + 0.5) - room / 2, 2)
         is_narrow_tombstone = value == TOMBSTONE and len(values) > 1
         text = shortened(value, values, _SIBLING_COLUMNS) if is_narrow_tombstone else value
+        kind = "tombstone" if is_narrow_tombstone and stored.kind != "outdated" else stored.kind
+        style = f"{kind} last-known" if stored.is_last_known else kind
         yield element(
             "g",
             rectangle(at, width - 2, 20, corner=6),

@@ -29,4 +29,4 @@ def test_tombstone_gets_a_shorter_word_that_no_value_has() -> None:
         "del",
     ]
     assert shortened("tombstone", ("deleted",), 8) == "del"
-    assert sibling_texts(("tombstone", "hiss"))[2:5] == ["deleted/hiss", "del/hiss", "2 siblings"]
+    assert sibling_texts(("tombstone", "hiss"))[2:4] == ["deleted/hiss", "2 siblings"]

@@ -77,3 +77,10 @@ def test_a_label_moves_or_is_dropped_before_it_covers_anything(count: int, box) 
     assert label_collisions(svg) == []
     assert len(drawn_arrows(svg)) == len(arrows)
     assert any(drawn_arrows(svg).values())
+
+
+def test_a_tombstone_among_siblings_is_not_coloured_like_a_value() -> None:
+    node = NodeBox("n1", "n1", stored=StoredValue("hint", ("tombstone", "hiss")))
+    svg = fromstring(diagram_to_svg(ClusterDiagram(((node,),))))
+    pills = [part.get("class") for part in svg.iterfind(".//*[@role='button']/{*}g")]
+    assert pills == ["value tombstone", "value hint"]

@@ -106,7 +106,8 @@ def test_write_replaces_a_tombstone() -> None:
 def test_concurrent_write_outlives_the_delete() -> None:
     run, _ = checked(*SPLIT, "put cat hiss via n4", "delete cat via n1", 1, "heal", 6)
     assert {frozenset(values) for values, _ in run.cards} == {frozenset(("hiss", "tombstone"))}
-    assert set(run.drawn_cards((80, 24))["n1"][0].split("/")) == {"del", "hiss"}
+    value, note = run.drawn_cards((80, 24))["n1"]
+    assert (value.removeprefix("✓ "), note) == ("hiss", "+ delete")
     assert run.shown[-1].startswith("The tombstone and hiss are siblings.")
     assert "DATA LOSS" not in run.states
 
