@@ -14,13 +14,15 @@ from cluster.values.members import NodeId
 from masterless.site.bridge import Page, PageDriver
 from masterless.site.content import PageStatus, button_groups
 from masterless.site.controls import explain_disabled
-from masterless.site.pictures.diagram import diagram_to_svg
+from masterless.site.pictures.diagram import HEADING_COLUMNS, diagram_to_svg
 from masterless.site.pictures.svg import Markup
 from tui.actions.model import Offer
 from tui.dashboard.app import MasterlessApp
 from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.frame import Frame
 from tui.draw.node_box import NodeBox
+from tui.draw.panel import first_fitting
+from tui.explain.fault_labels import combine_labels, host_fault_labels
 from tui.explain.followed import followed_copies
 from tui.keymap import PROGRAM
 from tui.scene import Scene
@@ -49,7 +51,21 @@ VERDICT_CHARACTERS: Final = 120
 
 def page_diagram(scene: Scene) -> ClusterDiagram:
     """Return the cluster picture with the client's latest request."""
-    return with_hint_notes(describe_cluster(scene)._replace(client=client_box(scene)), scene)
+    diagram = describe_cluster(scene)._replace(client=client_box(scene))
+    return with_hint_notes(_with_fault_captions(diagram, scene), scene)
+
+
+def _with_fault_captions(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
+    """Name the faults of a node's disk and clock, unless its state is already unusual."""
+
+    def marked(node: NodeBox) -> NodeBox:
+        labels = combine_labels(host_fault_labels(scene.view, NodeId(node.name)))
+        if not labels or node.condition != "up":
+            return node
+        caption = first_fitting(labels, HEADING_COLUMNS - len(node.label) - 1) or labels[-1]
+        return node._replace(condition="doubtful", caption=caption)
+
+    return diagram._replace(sides=tuple(tuple(map(marked, side)) for side in diagram.sides))
 
 
 def with_hint_notes(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:

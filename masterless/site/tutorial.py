@@ -43,6 +43,7 @@ from masterless.site.page_app import (
     page_diagram,
     with_hint_notes,
 )
+from masterless.site.pictures.arrows import with_request_arrows
 from masterless.site.pictures.lesson_picture import focus_diagram
 from talk.learn.app import TutorialApp
 from talk.learn.card_text import card_sections, challenge_text
@@ -195,7 +196,7 @@ class PageTutorial(PageApp, TutorialApp):
         scene = replace(scene, finished_operations=tuple(self.session.backend.operations))
         focus = focus_of(view, scene)
         scene = focus_scene(scene, focus)
-        diagram = focus_diagram(page_diagram(scene), scene, focus)
+        diagram = with_request_arrows(focus_diagram(page_diagram(scene), scene, focus), scene)
         if not focus.versions:
             diagram = with_hint_notes(diagram, scene)
         if diagram.pin is not None and (beside := view.options.get("beside")):

@@ -11,6 +11,8 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import StageName
 from cluster.observe.stories.sequence import CLIENT
+from cluster.observe.stories.story import CausalTrace
+from cluster.observe.view.key_operation import KeyOperation
 from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
 from tui.draw.cluster_diagram import Arrow, ClusterDiagram
@@ -23,6 +25,7 @@ from tui.explain.pictures.parts import GOSSIP
 from tui.explain.stages import scene_incident
 from tui.explain.write_steps import Link, Step, is_counted_copy
 from tui.scene import Scene
+from tui.screens.panels.cluster_picture.client import latest_operation
 
 _LABEL_COLUMNS: Final = 12
 _REPAIRS: Final[tuple[MarkKind, ...]] = ("followed hint", "followed repair", "followed copy")
@@ -32,20 +35,30 @@ _MESSAGES: Final[tuple[MarkKind, ...]] = ("message", "unanswered ping", "news")
 
 def with_request_arrows(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
     """Draw all messages that the client's latest request has caused so far, without the delay of a
-    replay. There are none if the request began before a fault.
+    replay. There are none if the request began before a fault. No other request is ever drawn.
     """
-    key = highlighted_key(scene)
+    request = latest_operation(scene)
+    if diagram.client is None or request is None:
+        return diagram
+    cuts = tuple(arrow for arrow in diagram.arrows if arrow.is_cut_link)
+    if (trace := _trace_of(request, scene)) is not None:
+        selection = replace(scene.story_selection, pictured=trace, step=None)
+        if messages := message_arrows(replace(scene, story_selection=selection)):
+            return diagram._replace(arrows=(*cuts, *messages))
+    replayed = scene.story_selection.pictured or retained_traces(scene).playing
+    if replayed is not None and replayed.subject == "operation":
+        return diagram._replace(arrows=cuts)
+    return diagram
+
+
+def _trace_of(request: KeyOperation, scene: Scene) -> CausalTrace | None:
     saved = retained_traces(scene)
-    candidates = (saved.playing, *saved.user_operations)
-    traces = [each for each in candidates if each is not None and is_about_key(each, key)]
-    if diagram.client is None or not traces:
-        return diagram
-    latest = max(traces, key=lambda trace: trace.began)
-    selection = replace(scene.story_selection, pictured=latest, step=None)
-    if not (messages := message_arrows(replace(scene, story_selection=selection))):
-        return diagram
-    cuts = (arrow for arrow in diagram.arrows if arrow.is_cut_link)
-    return diagram._replace(arrows=(*cuts, *messages))
+    for trace in (*saved.user_operations, saved.playing):
+        if trace is None or not is_about_key(trace, request.key):
+            continue
+        if trace.about == request.node and trace.began >= request.at:
+            return trace
+    return None
 
 
 def with_story_arrows(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:

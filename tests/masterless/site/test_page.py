@@ -10,15 +10,23 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.experiments.compare.results import SCHEDULES
+from cluster.observe.stories.story_playback import PLAY_US
 from cluster.sim.interactive.commands import AdvanceTime
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NodeId
 from masterless.site import cluster_cards, tutorial
+from masterless.site.lesson_places import LessonPlace
 from masterless.site.manual import SCENARIO
+from masterless.site.tutorial import PageTutorial
 from talk.learn.card_text import _blocks_to_sections
 from talk.learn.lesson import open_lessons
-from tests.masterless.site.drawing import assert_hint_precedes_value, drawn_client, drawn_values
+from tests.masterless.site.drawing import (
+    assert_hint_precedes_value,
+    drawn_arrows,
+    drawn_client,
+    drawn_values,
+)
 from tests.masterless.site.visit import MILK, REPLICAS, SIZES, Visit, visiting
 from tests.masterless.site.visit import outside_a_browser as outside_a_browser
 from tui.help.manual_pages import manual_directory
@@ -442,3 +450,32 @@ async def test_every_schedule_of_the_comparison_has_a_button() -> None:
         for name in SCHEDULES:
             await visit.press(f"schedule {name}")
             await visit.until(lambda: visit.cluster.compare.state.chosen == name)  # noqa: B023
+
+
+async def show_result(visit: Visit, step: int) -> PageTutorial:
+    """Take a lesson up to a step's result, without waiting for the wall clock."""
+    app = visit.site.app
+    assert isinstance(app, PageTutorial)
+    app._returns_to = LessonPlace(step - 1, True, step - 1, True, dict.fromkeys(range(step), 0))
+    await visit.until(lambda: visit.status.card.caption.endswith(f"step {step} of 8 · result"))
+    return app
+
+
+@pytest.mark.long
+async def test_the_arrows_of_a_lesson_belong_to_the_request_of_its_client() -> None:
+    async with visiting("#lesson=16") as visit:
+        app = await show_result(visit, 4)
+        assert app.session is not None
+        backend = app.session.backend
+        end = backend.now + 2 * PLAY_US
+        await visit.until(lambda: backend.now > end)
+        reads = [svg for svg in visit.diagrams if drawn_client(svg) == ("read cat", "not found")]
+        assert {label for svg in reads for label in drawn_arrows(svg).values()} == {"read"}
+
+
+@pytest.mark.long
+async def test_the_picture_names_a_wrong_clock() -> None:
+    async with visiting("#lesson=17") as visit:
+        await show_result(visit, 4)
+        await visit.until(lambda: drawn_client(visit.diagram) == ("read pizzas", "got 6"))
+        assert ">n1 +1h<" in visit.diagram

@@ -34,7 +34,7 @@ _TRACED_OUTCOMES: Final[dict[WriteOutcome, KeyOutcome]] = {
 
 def client_box(scene: Scene) -> ClientBox | None:
     """Return the client, or None if no request for the followed key is known."""
-    operation = _latest_operation(scene)
+    operation = latest_operation(scene)
     if operation is None:
         return None
     result, role = _RESULTS[operation.outcome]
@@ -83,7 +83,7 @@ def _request_text(operation: KeyOperation) -> str:
     return operation.row.arrow.format(key=key, value=operation.value)
 
 
-def _latest_operation(scene: Scene) -> KeyOperation | None:
+def latest_operation(scene: Scene) -> KeyOperation | None:
     """Return the user's latest request, unless another client has written the key since.
 
     The user's own result takes precedence over a node's report, because a response can get lost.
