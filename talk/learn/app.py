@@ -147,6 +147,8 @@ class TutorialApp(MasterlessApp):
         """The overlay animation. Set its `film` in advance where worker processes are unavailable."""
         self._page, self._pages = 0, 1
         self._ignores_enter_until = 0.0
+        self._followed_up: KeyOperation | None = None
+        """The reader's latest request whose notice has been dropped."""
         self._position: tuple[object, ...] = ()
         """The part of the lesson's state that the selection was last adjusted to."""
 
@@ -163,6 +165,7 @@ class TutorialApp(MasterlessApp):
                 else:
                     await self.session.advance_one_tick()
                     self._focus_dashboard_on_step()
+                    self._drop_outdated_notice(self.session)
                     is_ready = self.session.state.next_action != "wait"
                     if is_ready and self.state.notice == _STILL_WORKING:
                         self.state.show_notice("")
@@ -170,6 +173,15 @@ class TutorialApp(MasterlessApp):
             await self.animations.stop()
             if self.session is not None:
                 await self.session.stop()
+
+    def _drop_outdated_notice(self, session: LessonSession) -> None:
+        """End the notice of the reader's request once the lesson has sent a later one."""
+        own, sent = self.keys.operations.latest, session.operations
+        if own is None or own.outcome == "pending" or own is self._followed_up:
+            return
+        if sent and sent[-1].at > own.at:
+            self._followed_up = own
+            self.state.show_notice("")
 
     async def _switch_lesson(self) -> None:
         if self.session is not None:

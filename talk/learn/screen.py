@@ -130,6 +130,8 @@ def paint_lesson(
         if picture is not None:
             _paint_panel_alone(frame, quiet, body, picture)
         return frame, 1
+    if scene.typing is not None:  # The completions take the row above the command line.
+        body = body._replace(height=min(body.height, frame.height - 2 - body.y))
     body = centered_box(body, min(body.width, _WIDTH_MAX), body.height)
     if picture is None:
         width = min(body.width, _SHEET_WIDTH)

@@ -177,3 +177,27 @@ async def test_the_arrow_of_a_cued_read_names_its_value(tmp_path: Path) -> None:
         await reader.press("4")
         await reader.until(lambda: "got " in reader.screen)
         assert "got meow" in reader.screen
+
+
+@pytest.mark.slow
+async def test_footer_drops_a_request_that_the_lesson_has_followed_up(tmp_path: Path) -> None:
+    lesson = short_lesson("write cat meow n4", "write cat meow n4\nsleep 1s\nread cat n1")
+    async with tutorial(tmp_path / "progress", lesson) as reader:
+        await reader.press("enter")
+        await reader.press(*WRITE)
+        assert reader.state.showing_result
+        assert "Wrote" not in reader.screen.splitlines()[-1]
+
+
+@pytest.mark.slow
+async def test_completions_leave_the_card_whole(tmp_path: Path) -> None:
+    async with tutorial(tmp_path / "progress") as reader:
+        await reader.press("enter")
+        await reader.press(*WRITE)
+        reader.app.command_line.open_prompt("command")
+        reader.app.command_line.paste("delete c")
+        border, completions, _ = reader.screen.splitlines()[-3:]
+        assert (border[0], completions.strip()) == ("╰", "cat")
+        await reader.press(*"at")
+        assert reader.screen.splitlines()[-2].strip() == ""
+        await reader.press("escape")

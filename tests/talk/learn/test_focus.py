@@ -133,6 +133,16 @@ async def test_first_page_in_step_mode_has_neither_timers_nor_the_sequence(tmp_p
         assert re.findall("In flight|TIMERS|Sequence", text.split("Lesson 9")[0]) == ["In flight"]
 
 
+@pytest.mark.long
+async def test_both_increments_are_drawn_and_no_label_touches_a_client(tmp_path: Path) -> None:
+    async with visit(tmp_path, 17) as visitor:
+        await go_to_page(visitor, 6, is_result=True)
+        visitor.app.draws_controls = True
+        text = "\n".join(visitor.app.frame(visitor.app.displayed_scene(), 80, 24).lines())
+        assert text.count("╌ saved ╌") == 2, text
+        assert re.search("client +2 from n4", text), text
+
+
 async def test_a_small_matrix_names_every_column(tmp_path: Path) -> None:
     async with visit(tmp_path, 11) as visitor:
         visitor.app.draws_controls = True

@@ -18,7 +18,8 @@ _HINTS: Final = {"/": "enter applies the filter, esc clears it", ":": "tab compl
 def paint_prompt_overlay(frame: Frame, line: TypedLine, scene: Scene) -> None:
     """Draw the line and its completions over a finished screen."""
     paint_input(frame, line)
-    if frame.height >= 8 and line.completions:
+    is_complete = line.completions == (line.text,)
+    if frame.height >= 8 and line.completions and not is_complete:
         _paint_completions(frame, line, scene, frame.height - 2)
 
 
