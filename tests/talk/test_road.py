@@ -152,7 +152,7 @@ def test_every_step_has_whole_sentences_and_names_the_next_step() -> None:
 
 def test_each_question_has_a_table_a_drawing_or_a_demonstration_on_a_fresh_cluster() -> None:
     asked = {slide.question: slide for slide in reversed(road().slides) if slide.question}
-    assert sorted(asked) == list(range(1, 18))
+    assert sorted(asked) == list(range(1, 20))
     assert [diagram.subject for diagram in diagrams_of(asked.pop(11))] == ["partial-views"]
     demos = [slide for slide in asked.values() if not any(block.rows for block in slide.blocks)]
     assert all(slide.need is not None and slide.need.fresh for slide in demos)
