@@ -180,7 +180,7 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     refused_nodes: tuple[NodeId, ...] = ()
     """The nodes that this node ignores, because their version is too old."""
     version: str = ""
-    """The node's version of masterless. Empty for external systems and versions before 0.16."""
+    """The version of the node's software. Empty if it is unknown, as for versions before 0.16."""
     unseen_members: tuple[NodeId, ...] = ()
     """The unreachable members because of which this node can't report that a key doesn't exist."""
     clock_step_us: int = 0
@@ -193,6 +193,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """Number of partitions in which the node has found a corrupt record that is not repaired yet."""
     protection: ProtectionState | None = None
     """The node's tokens, secret and TLS. None for simulated nodes and earlier releases."""
+    restarts: int | None = None
+    """Number of earlier starts with this data directory. None for external systems and earlier releases."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):

@@ -89,6 +89,7 @@ class NodeStatusReporter(Struct):
     link_faults: dict[FaultKind, int] = field(default_factory=dict[FaultKind, int])
     healed_faults: dict[FaultKind, int] = field(default_factory=dict[FaultKind, int])
     restored_keys: int = 0
+    restarts: int | None = None
 
     def __post_init__(self) -> None:
         self.operations = RecentIntervals(self.config.observe.pulse_period_us)
@@ -103,8 +104,9 @@ class NodeStatusReporter(Struct):
             event.disk_cause,
         )
 
-    def record_start(self, pid: int) -> None:
+    def record_start(self, pid: int, restarts: int | None) -> None:
         self.pid = pid
+        self.restarts = restarts
         self.started_at = self.pulsed_at = self.out.now
 
     def _has_returned_empty(self) -> bool:
@@ -246,6 +248,7 @@ class NodeStatusReporter(Struct):
             unseen_members=sources.coordinator.reads.unseen_members(),
             damaged_partitions=self._count_damaged_partitions(),
             version=VERSION,
+            restarts=self.restarts,
             founders=self.config.architecture.founders,
             returned_empty=self._has_returned_empty(),
             held_timers=self.out.hold.timers,

@@ -56,6 +56,8 @@ class Booted(Struct, frozen=True):
     """The seeds whose host names have no address, such as those of stopped containers."""
     is_original: bool = False
     """Whether the disk is known not to be a file copy. A snapshot of a volume looks like an original."""
+    restarts: int | None = None
+    """Number of earlier starts with this data directory, or None if the driver doesn't count them."""
 
     def has_other_seeds(self, own_address: Address) -> bool:
         """Return whether the seeds might include another node than the one at this address."""

@@ -90,6 +90,8 @@ class Disk:
     def __init__(self) -> None:
         self.epoch = 0
         """Epoch of the last boot that used this disk, or 0 for a new disk."""
+        self.starts = 0
+        """Number of boots that have used this disk."""
         self.commits = 0
         """Number of write batches that have become durable, without those of processes that no peer
         has admitted. Peers compare copies by this count.
@@ -140,7 +142,7 @@ class Disk:
         """Erase all data on the disk, and reset the counter that identifies the node's latest start
         (its epoch).
         """
-        self.epoch = self.commits = 0
+        self.epoch = self.starts = self.commits = 0
         self.durable = self._visible = DiskTables()
         self._corrupt.clear()
 
@@ -150,7 +152,7 @@ class Disk:
         """
         copy = Disk()
         copy.is_original = False
-        copy.epoch, copy.commits = self.epoch, self.commits
+        copy.epoch, copy.starts, copy.commits = self.epoch, self.starts, self.commits
         copy.durable = copy._visible = self.durable.copy()
         copy._corrupt = set(self._corrupt)
         return copy

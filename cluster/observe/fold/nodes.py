@@ -172,6 +172,8 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         gossip=payload.gossip,
         window=payload.http_address,
         started_at=payload.started_at,
+        version=payload.version,
+        restarts=payload.restarts,
         is_joining=payload.is_joining,
         founders=payload.founders,
         configured_replicas=payload.replicas,

@@ -115,6 +115,8 @@ class PolledNode(Struct, frozen=True):
     """
     hints: tuple[HintCount, ...] = ()
     """The hints that the node stores for each peer, counted in `EngineInfo.hint_unit`."""
+    version: str = ""
+    """The version of the node's software, or an empty string if it isn't reported."""
 
 
 class Poll(Struct, frozen=True):

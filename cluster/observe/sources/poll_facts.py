@@ -251,6 +251,7 @@ class PollDiffer:
             faults_allowed=False,
             engine_info=poll.engine_info,
             followed_master=node.leadership,
+            version=node.version,
         )
         facts = [self._make_fact(name, poll.at, snapshot)]
         if name in self._rows:  # The node's role may have changed since its last response.

@@ -173,6 +173,7 @@ def _sanitize_node(node: PolledNode) -> PolledNode:
         },
         polled_address=safe_address(node.polled_address),
         engine=safe_text(node.engine, LABEL_MAX),
+        version=safe_text(node.version, LABEL_MAX),
         # Treat an out-of-range start time as unknown.
         started_at=node.started_at if 0 < node.started_at < NUMBER_MAX else 0,
         health=clamp_count(node.health),

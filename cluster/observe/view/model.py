@@ -467,6 +467,10 @@ class NodeView(Struct, frozen=True, gc=False):
     """The node's tokens, secret and TLS, or None if the node doesn't report them."""
     disk_freed_at: int = 0
     """The time at which an injected fault stopped rejecting the node's commits, or 0."""
+    version: str = ""
+    """The version of the node's software, if it reports one."""
+    restarts: int | None = None
+    """Number of earlier starts with the node's data directory, if it reports them."""
 
     @property
     def timestamps_ahead_us(self) -> int:

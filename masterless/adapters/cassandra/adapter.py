@@ -167,6 +167,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             opinions=opinions,
             polled_address=reply.address,
             engine=f"Cassandra {reply.topology.version}",
+            version=reply.topology.version,
             started_at=(own.generation or 0) * 1_000_000 if own else 0,
             extras=tuple(_node_detail_rows(reply)),
             rings=_keyspace_ring_layouts(reply.topology.owners, reply.topology.keyspaces),

@@ -157,6 +157,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             f"CouchDB {reply.version}",
             reply.started_at,
             resident_bytes=reply.stats.memory_bytes,
+            version=reply.version,
             extras=tuple(_node_detail_rows(reply)),
             rings=reply.maps.ring_layouts(current, self._database) if reply.maps.complete else {},
             traffic={peer: sent for peer, sent in reply.traffic.items() if peer in members},

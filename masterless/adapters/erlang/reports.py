@@ -120,6 +120,7 @@ def build_polled_node(member: ErlangNode, peer_states: dict[NodeId, PolledState]
         name=member.name,
         opinions={**peer_states, member.name: PolledState(MemberState.ALIVE, member.address)},
         engine=f"Erlang/OTP {state.release} (erts {state.version})",
+        version=f"OTP {state.release}" if state.release else "",
         started_at=state.started_at,
         resident_bytes=state.memory.get("total", 0),
         extras=detail_rows(state),

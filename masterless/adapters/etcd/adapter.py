@@ -606,6 +606,7 @@ def _node_from_metrics(name: NodeId, member: EtcdMember) -> PolledNode:
         opinions={name: PolledState(MemberState.ALIVE, member.address)},
         polled_address=member.address,
         engine=f"etcd {member.status.version}",
+        version=member.status.version,
         started_at=int(figures.get(STARTED_FIGURE, 0) * 1e6),
         keys=int(figures.get(KEYS_FIGURE, 0)),
         operations_per_s=member.requests_per_s,

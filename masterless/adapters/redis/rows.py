@@ -86,12 +86,14 @@ class PolledNodeBuilder:
             self._views[server] = self._member_states(server), self._ring_table(server)
         states, table = self._views[server]
         product, name = product_name(info), names[server.id]
+        version = info.get(f"{product}_version", "")
         reports = server.failure_reports.items()
         return PolledNode(
             name=name,
             opinions=states,
             polled_address=server.address,
-            engine=f"{product} {info.get(f'{product}_version', '')}".strip(),
+            engine=f"{product} {version}".strip(),
+            version=version,
             started_at=server.started_at,
             ring=table,
             syncing_partitions=replicated_partitions(table, name)

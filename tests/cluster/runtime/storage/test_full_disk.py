@@ -190,6 +190,15 @@ def test_identity_is_whole_after_each_write(
     assert datadir.read_identity(volume) == new
 
 
+def test_restarts_are_counted_on_a_full_disk(volume: Path, disk: BlockingStore) -> None:
+    identity = replace(disk.store.identity, restarts=9)  # The next number is longer.
+    datadir.write_identity(disk.path, identity)
+    take_free_space(volume)
+    disk.restart()
+    disk.restart()
+    assert disk.store.identity.restarts == 11
+
+
 def test_start_is_refused_if_overwriting_needs_space(
     disk: BlockingStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
