@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
+VERSION_LABEL: Final = "version"
+"""The label of a detail that tables of nodes have as a column."""
 _LABELS: Final = {
     "copying from": "syncing from",
     "its master's link": "master link",

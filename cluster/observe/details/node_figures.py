@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from typing import Final, Literal, NamedTuple, TypeVar
 
 from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.view.format import age, format_bytes
 from cluster.observe.view.model import NodeView
+from cluster.observe.view.text_width import text_width
 from cluster.values.members import UNKNOWN_ADDRESS
 
 FigureTitle = Literal["address", "version", "uptime", "restarts", "data", "free"]
+FigureColumns = dict[FigureTitle, list[str | None]]
 _Value = TypeVar("_Value")
+_GAP: Final = 2
 _DAY_US: Final = 24 * 3600 * 1_000_000
 
 
@@ -31,13 +34,17 @@ def node_figures(node: NodeView, now: int) -> NodeFigures:
     """Return a node's figures. A silent node keeps only those that time doesn't change."""
     usage = node.disk_usage if is_live(node, now) else None
     return NodeFigures(
-        address=None if node.window in ("", UNKNOWN_ADDRESS) else node.window,
+        address=known_address(node.window),
         version=node.version or None,
         uptime_us=_uptime_us(node, now),
         restarts=node.restarts,
         data_bytes=usage.data_bytes if usage else None,
         free_bytes=usage.free_bytes if usage else None,
     )
+
+
+def known_address(address: str) -> str | None:
+    return None if address in ("", UNKNOWN_ADDRESS) else address
 
 
 def _uptime_us(node: NodeView, now: int) -> int | None:
@@ -55,12 +62,12 @@ def format_uptime(uptime_us: int) -> str:
     return f"{uptime_us // 1_000_000}s" if uptime_us < 100_000_000 else age(uptime_us)
 
 
-def figure_columns(nodes: Iterable[NodeFigures]) -> dict[FigureTitle, list[str | None]]:
+def figure_columns(nodes: Iterable[NodeFigures]) -> FigureColumns:
     """Return each column's text for each node, from left to right. There is no column for a figure
     that no node reports.
     """
     rows = list(nodes)
-    columns: dict[FigureTitle, list[str | None]] = {
+    columns: FigureColumns = {
         "address": [row.address for row in rows],
         "version": [row.version for row in rows],
         "uptime": [_format_known(format_uptime, row.uptime_us) for row in rows],
@@ -75,9 +82,15 @@ def _format_known(format_value: Callable[[_Value], str], value: _Value | None) -
     return None if value is None else format_value(value)
 
 
-def by_importance(columns: Mapping[FigureTitle, list[str | None]]) -> list[FigureTitle]:
-    """Return the titles in the order in which a narrow table grants them room."""
+def fitting_columns(columns: FigureColumns, room: int) -> FigureColumns:
+    """Return the most important columns that fit into a width, each with the gap that follows it."""
     order: list[FigureTitle] = ["uptime", "restarts", "free", "data", "address"]
     is_upgrading = len(set(columns.get("version", ())) - {None}) > 1
     order.insert(0 if is_upgrading else len(order), "version")
-    return [title for title in order if title in columns]
+    kept: set[FigureTitle] = set()
+    for title in filter(columns.__contains__, order):
+        width = max(text_width(text or "") for text in (title, *columns[title])) + _GAP
+        if width <= room:
+            kept.add(title)
+            room -= width
+    return {title: texts for title, texts in columns.items() if title in kept}

@@ -9,7 +9,8 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.analysis.percentages import format_percent
-from cluster.observe.details.detail_labels import display_label
+from cluster.observe.details.detail_labels import VERSION_LABEL, display_label
+from cluster.observe.details.node_figures import figure_columns, fitting_columns
 from cluster.observe.health.advice import advice_steps
 from cluster.observe.health.advice_step import AdviceStep, applicable_steps
 from cluster.observe.health.findings import assess_health
@@ -21,8 +22,14 @@ from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.state.observed import skipped_text
 from cluster.observe.view.format import FindingSpan, StatusLine, capitalized, counted, joined
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.text_width import text_width
 from cluster.observe.wording.finding_text import as_listed, describe_finding, uncapitalize
-from cluster.observe.wording.layout import format_table_to_fit, format_time, wrap_lines
+from cluster.observe.wording.layout import (
+    format_table,
+    format_table_to_fit,
+    format_time,
+    wrap_lines,
+)
 from cluster.observe.wording.small_rings import no_partitions_text
 from cluster.values.members import STOPPED
 from cluster.values.observer.findings import STILL_SERVING_PREFIX, Finding
@@ -72,7 +79,8 @@ def status_text(report: Status, width: int | None = None, summary: Sequence[str]
 def table_lines(report: Status, width: int | None = None) -> list[str]:
     """Return the table of nodes, and the lines that follow it."""
     notes = [*_footer_lines(report), *_external_system_lines(report)]
-    return [*format_table_to_fit(_node_rows(report), width), *wrap_lines(notes, width)]
+    rows = _with_figures(_node_rows(report), report.nodes, width)
+    return [*format_table_to_fit(rows, width), *wrap_lines(notes, width)]
 
 
 def step_line(sentences: str) -> str:
@@ -280,7 +288,7 @@ def _node_rows(report: Status) -> list[list[str]]:
     has_master = report.architecture not in (None, "masterless")
     has_slots = any(node.slot_share for node in report.nodes)
     title = "follows" if has_master else "slots" if has_slots else "share"
-    rows = [["node", "state", "inc", title, "keys", "hints", "seen by"]]
+    rows = [["node", "state", title, "keys", "hints", "seen by"]]
     unchecked = {name for check in report.skipped_checks for name in check.nodes}
     for node in report.nodes:
         fraction = (node.slot_share or None) if has_slots else node.share
@@ -288,11 +296,11 @@ def _node_rows(report: Status) -> list[list[str]]:
         role = _format_master(node.rule) if has_master else share
         keys = None if not node.keys and node.name in unchecked else node.keys
         views = _format_peer_views(node, report.state_names)
-        cells = node.name, node.label or node.state, node.incarnation, role, keys, node.hints, views
+        cells = node.name, node.label or node.state, role, keys, node.hints, views
         rows.append(["-" if cell is None else str(cell) for cell in cells])
     if report.architecture is None:  # Omit the columns that an external system doesn't report.
-        has_data = [any(row[i] not in ("-", "0.0%") for row in rows[1:]) for i in range(7)]
-        columns = [i for i in range(7) if i in (0, 1, 6) or has_data[i]]
+        has_data = [any(row[i] not in ("-", "0.0%") for row in rows[1:]) for i in range(6)]
+        columns = [i for i in range(6) if i in (0, 1, 5) or has_data[i]]
         rows = [[row[column] for column in columns] for row in rows]
         rows[0].append("details")
         for row, node in zip(rows[1:], report.nodes, strict=True):
@@ -300,10 +308,22 @@ def _node_rows(report: Status) -> list[list[str]]:
             metrics = [
                 f"{display_label(label)} {value}"
                 for label, value in node.says.items()
-                if label != REPLICA_STATE
+                if label not in (REPLICA_STATE, VERSION_LABEL)
             ]
             row.append(", ".join([*tags[:DETAILS_MAX], *metrics[:DETAILS_MAX]]))
     return rows
+
+
+def _with_figures(
+    rows: list[list[str]], nodes: Sequence[NodeStatus], width: int | None
+) -> list[list[str]]:
+    """Insert the columns about the nodes' processes and disks after the state, as far as they fit."""
+    columns = figure_columns(node.figures for node in nodes)
+    if width is not None:
+        used = max(map(text_width, format_table(rows)))
+        columns = fitting_columns(columns, width - used)
+    cells = [[title, *(text or "-" for text in texts)] for title, texts in columns.items()]
+    return [[*row[:2], *(each[y] for each in cells), *row[2:]] for y, row in enumerate(rows)]
 
 
 def _format_master(master_status: RuleStatus | None) -> str:

@@ -9,6 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident, one_incident_per_node
+from cluster.observe.details.node_figures import NodeFigures, known_address, node_figures
 from cluster.observe.health.advice import operator_advice
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.next_steps import full_finding_text
@@ -203,6 +204,21 @@ class NodeStatus(Struct, frozen=True):
     """Size of a masterless node's data file. None if the node doesn't report it."""
     disk_free_bytes: int | None = None
     """Free space on the disk of that node's data file. None if the node doesn't report it."""
+    version: str | None = None
+    uptime_s: float | None = None
+    restarts: int | None = None
+    """Number of earlier starts with the node's data directory."""
+
+    @property
+    def figures(self) -> NodeFigures:
+        return NodeFigures(
+            address=known_address(self.window),
+            version=self.version,
+            uptime_us=None if self.uptime_s is None else round(self.uptime_s * 1e6),
+            restarts=self.restarts,
+            data_bytes=self.data_bytes,
+            free_bytes=self.disk_free_bytes,
+        )
 
 
 class RingStatus(Struct, frozen=True):
@@ -618,7 +634,7 @@ def _node_status(
     details = dict(node.extras) if reporting else role_according_to_peers(view, node.name, now)
     ring = node.ring if reporting else most_common_ring(nodes, now)
     known = [node, *(belief for belief in beliefs.values() if belief is not None)]
-    usage = node.disk_usage if reporting else None
+    figures = node_figures(node, now)
     return NodeStatus(
         name=node.name,
         state=state.word,
@@ -651,8 +667,11 @@ def _node_status(
         label=state.label,
         diagnosis=state.diagnosis,
         requests=assess_health(view, now).effect.outcomes.get(node.name, "unknown"),
-        data_bytes=usage.data_bytes if usage else None,
-        disk_free_bytes=usage.free_bytes if usage else None,
+        data_bytes=figures.data_bytes,
+        disk_free_bytes=figures.free_bytes,
+        version=figures.version,
+        uptime_s=None if figures.uptime_us is None else round(figures.uptime_us / 1e6, 1),
+        restarts=figures.restarts,
         slot_share=slot_share(ring, node.name) if ring is not None and ring.slots else None,
     )
 

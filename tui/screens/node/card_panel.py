@@ -11,9 +11,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from cluster.observe.details.node_figures import format_uptime, node_figures
 from cluster.observe.state.nodes.agreement import is_live
-from cluster.observe.state.system import reports_metric
-from cluster.observe.view.format import age
 from cluster.observe.view.model import NodeView
 from cluster.values.members import UNKNOWN_ADDRESS
 from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
@@ -92,8 +91,8 @@ def _address_fields(node: NodeView) -> list[LabelledValue]:
 
 def _uptime_and_health_labels(scene: Scene, node: NodeView) -> list[str]:
     parts: list[str] = []
-    if node.started_at and is_live(node, scene.now) and reports_metric(scene.view, "uptime"):
-        parts.append(f"uptime {age(scene.now - node.started_at)}")
+    if (uptime_us := node_figures(node, scene.now).uptime_us) is not None:
+        parts.append(f"uptime {format_uptime(uptime_us)}")
     if node.incarnation and node.engine_info is None:
         parts.append(f"incarnation {node.incarnation}")
     elif node.incarnation:

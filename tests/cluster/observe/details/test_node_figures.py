@@ -6,8 +6,8 @@ import pytest
 
 from cluster.observe.details.node_figures import (
     NodeFigures,
-    by_importance,
     figure_columns,
+    fitting_columns,
     format_uptime,
 )
 
@@ -32,5 +32,6 @@ def test_uptime_has_one_unit(seconds: float, text: str) -> None:
 
 def test_versions_get_room_first_if_they_differ() -> None:
     old = UNREPORTED._replace(version="1.0", restarts=0)
-    assert by_importance(figure_columns([old, old, UNREPORTED])) == ["restarts", "version"]
-    assert by_importance(figure_columns([old, old._replace(version="1.1")]))[0] == "version"
+    assert list(fitting_columns(figure_columns([old, old, UNREPORTED]), 10)) == ["restarts"]
+    upgrading = figure_columns([old, old._replace(version="1.1")])
+    assert list(fitting_columns(upgrading, 10)) == ["version"]
