@@ -88,6 +88,11 @@ class Entry(NamedTuple):
         return self.rule.state == "RECOVERING"
 
     @property
+    def is_lasting_notice(self) -> bool:
+        """Whether the finding stands for alarms that come and go, which mustn't change the badge."""
+        return bool(self.rule.absorbs) and not self.finding.alarm
+
+    @property
     def is_fault(self) -> bool:
         """Whether the finding is a present problem, rather than its effect or a recovery."""
         has_badge = self.finding.alarm or self.rule.state is not None
@@ -201,6 +206,8 @@ def run_health_checks(
             shown = [entry for entry in shown if entry not in generic]
         shown.sort(key=lambda entry: headlines.index(entry) if entry in headlines else len(alarms))
     state = _badge(assessment, current)
+    if state == "DEGRADED" and all(entry.is_lasting_notice for entry in headlines):
+        state = "UNVERIFIED" if unverified else "NOTICE"
     if not assessment.is_external:
         shown = _with_faults_before_good_news(shown)
     return HealthReport(

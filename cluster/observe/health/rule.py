@@ -19,7 +19,7 @@ Check = Callable[[Assessment], Iterable[Finding]]
 Advice = Callable[[Case], Iterable[AdviceStep]]
 ClusterState = Literal[
     "NO DATA", "DATA LOSS", "SPLIT BRAIN", "NETWORK SPLIT", "UNAVAILABLE", "DATA AT RISK",
-    "NO QUORUM", "DEGRADED", "STARTING", "UNVERIFIED", "RECOVERING", "HEALTHY",
+    "NO QUORUM", "DEGRADED", "NOTICE", "STARTING", "UNVERIFIED", "RECOVERING", "HEALTHY",
 ]  # fmt: skip
 """The states of the dashboard's badge. If findings imply several states, the first one wins."""
 
@@ -61,7 +61,9 @@ class Rule(Struct, frozen=True):
     subcodes: dict[str, str] = {}
     """The explanations of the subcodes that have no rule of their own."""
     state: ClusterState | None = None
-    """The badge. If it is None, an alarm implies DEGRADED, and a notice implies no state."""
+    """The badge. If it is None, an alarm implies DEGRADED, and a notice implies no state. DEGRADED
+    becomes NOTICE or UNVERIFIED unless the verdict has an alarm.
+    """
     tone: Tone | None = None
     """The colour of the verdict. If it is None, the state of a notice decides, or else the severity."""
     screen: ScreenName | None = None

@@ -57,7 +57,7 @@ def test_verdict_about_a_slow_node_is_steady_and_names_no_other_node(seed: int) 
             report = assess_health(view, observer.now)
             assert not report.alarms
             assert report.entries[0].finding.subcode == "delay"
-            assert (report.state, report.effect.kind) == ("DEGRADED", "can-time-out")
+            assert (report.state, report.effect.kind) == ("NOTICE", "can-time-out")
             assert not about_peers(report)
 
 

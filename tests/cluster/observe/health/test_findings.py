@@ -327,9 +327,9 @@ def test_every_output_derives_from_the_findings(name: str) -> None:
     assert report.fine or line.tone != "good"
     badge = assess_health(view, now).state
     if report.fine:
-        assert badge in ("HEALTHY", "RECOVERING", "STARTING", "DEGRADED")
+        assert badge in ("HEALTHY", "RECOVERING", "STARTING", "NOTICE")
     else:
-        assert badge != "HEALTHY"
+        assert badge not in ("HEALTHY", "NOTICE")
     first = line.spans[0].finding
     is_cause = entry_of(first).rule.part == "cause" or first.code == "still-gone"
     assert first == assess_health(view, now).entries[0].finding or is_cause

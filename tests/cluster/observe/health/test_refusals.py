@@ -204,7 +204,7 @@ def with_failures(view: ClusterView, *, since: int, until: int) -> ClusterView:
 def test_badge_verdict_and_marks_change_with_the_same_window() -> None:
     failing = with_failures(disks_full(), since=END - SECOND, until=END)
     report = assess_health(failing, END)
-    assert (report.state, report.effect.kind) == ("DEGRADED", "some-fail")
+    assert (report.state, report.effect.kind) == ("NOTICE", "some-fail")
     assert shown(verdict(failing, END))[0] == "few-answered"
     assert "yes" not in {claim.mark for claim in check_read_write_guarantees(Scene(failing, END))}
 

@@ -67,7 +67,7 @@ def test_record_of_another_key_is_shown_until_it_is_repaired() -> None:
     run, (record,) = check.run, check.run.view.damaged_records
     assert check.judged["corrupt"]
     assert host_fault_labels(run.view, record.node)
-    assert cluster_state(run.view, run.now) == "DEGRADED"
+    assert cluster_state(run.view, run.now) == "NOTICE"
     run.send(ManualRequest(99, KeyRequest("get", "cart", node=record.node)))
     run.run(3)
     (record,), (rewrite,) = run.view.damaged_records, check.wiretap.rewrites
