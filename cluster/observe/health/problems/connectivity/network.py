@@ -31,27 +31,27 @@ LASTING_STALLS: Final = 6
 """Number of consecutive stalled connections that random loss doesn't explain."""
 
 
-class _ReportedPathProblem(NamedTuple):
+class ReportedPathProblem(NamedTuple):
     """A network problem between two nodes, together with the node that reports it."""
 
     node: NodeId
     problem: PathProblem
 
 
-def _reported_problems(assessment: Assessment) -> defaultdict[str, list[_ReportedPathProblem]]:
+def reported_path_problems(assessment: Assessment) -> defaultdict[str, list[ReportedPathProblem]]:
     """Return the problems that no fault or outage explains, by their kind."""
-    paths: defaultdict[str, list[_ReportedPathProblem]] = defaultdict(list)
+    paths: defaultdict[str, list[ReportedPathProblem]] = defaultdict(list)
     for node in assessment.live_nodes:
         for problem in node.path_problems:
             if not _is_due_to_fault_or_outage(assessment, node, problem):
-                paths[problem.kind].append(_ReportedPathProblem(node.name, problem))
+                paths[problem.kind].append(ReportedPathProblem(node.name, problem))
     for kind in ("udp-blocked", "mtu-too-small", "tcp-blocked"):
         if all(_might_be_random_loss(assessment, each) for each in paths[kind]):
             del paths[kind]
     return paths
 
 
-def _might_be_random_loss(assessment: Assessment, path: _ReportedPathProblem) -> bool:
+def _might_be_random_loss(assessment: Assessment, path: ReportedPathProblem) -> bool:
     view, problem = assessment.view, path.problem
     if not has_unstable_link(view, assessment.now, (path.node, problem.peer)):
         return False
@@ -64,13 +64,13 @@ def _might_be_random_loss(assessment: Assessment, path: _ReportedPathProblem) ->
 
 
 def nodes_without_tcp_quorum(assessment: Assessment) -> set[NodeId]:
-    paths = _reported_problems(assessment)["tcp-blocked"]
+    paths = reported_path_problems(assessment)["tcp-blocked"]
     return {each.node for each in paths if _lacks_quorum(assessment.view.nodes[each.node], paths)}
 
 
 def check_network(assessment: Assessment) -> list[Finding]:
     """Return one alarm for each kind of network problem that the live nodes report."""
-    view, paths = assessment.view, _reported_problems(assessment)
+    view, paths = assessment.view, reported_path_problems(assessment)
     exhausted = {p.node for p in chain(*paths.values()) if p.problem.error == "too-many-files"}
     alarms: list[Finding] = []
     if exhausted:
@@ -114,11 +114,11 @@ def _is_left_by_healed_fault(view: ClusterView, node: NodeView, problem: PathPro
     return since_heal_us < min(problem.duration_us, patience_us)
 
 
-def _affected_nodes(paths: list[_ReportedPathProblem]) -> tuple[NodeId, ...]:
+def _affected_nodes(paths: list[ReportedPathProblem]) -> tuple[NodeId, ...]:
     return sorted_nodes(name for path in paths for name in (path.node, path.problem.peer))
 
 
-def _describe_paths(paths: list[_ReportedPathProblem], max_names: int) -> str:
+def _describe_paths(paths: list[ReportedPathProblem], max_names: int) -> str:
     """Describe where network problems occur. If all affected connections involve one node, the text
     names that node. Otherwise it lists all nodes involved.
     """
@@ -130,7 +130,7 @@ def _describe_paths(paths: list[_ReportedPathProblem], max_names: int) -> str:
     return f"between {shared[0]} and {len(peers)} peers"
 
 
-def _lacks_quorum(node: NodeView, paths: list[_ReportedPathProblem]) -> bool:
+def _lacks_quorum(node: NodeView, paths: list[ReportedPathProblem]) -> bool:
     """Return whether the blocked paths leave the node without its master or without a quorum."""
     blocked = {path.problem.peer for path in paths if path.node == node.name}
     running = {name for name, belief in node.beliefs.items() if belief.state <= MemberState.SUSPECT}
@@ -142,7 +142,7 @@ def _lacks_quorum(node: NodeView, paths: list[_ReportedPathProblem]) -> bool:
     return node.rule.master not in reachable
 
 
-def _tcp_blocked_alarm(view: ClusterView, paths: list[_ReportedPathProblem]) -> Finding:
+def _tcp_blocked_alarm(view: ClusterView, paths: list[ReportedPathProblem]) -> Finding:
     reporters = sorted_nodes(path.node for path in paths)
     failing = [name for name in reporters if _lacks_quorum(view.nodes[name], paths)]
     errors = " or ".join(sorted({_TCP_ERRORS.get(path.problem.error, "fail") for path in paths}))
@@ -177,7 +177,7 @@ def _open_file_limit_alarm(names: tuple[NodeId, ...]) -> Finding:
     ).with_steps(["raise the limit (`ulimit -n`)", f"restart {joined(names)}"])
 
 
-def _udp_blocked_alarm(view: ClusterView, paths: list[_ReportedPathProblem]) -> Finding:
+def _udp_blocked_alarm(view: ClusterView, paths: list[ReportedPathProblem]) -> Finding:
     return build_alarm(
         "links-missing",
         "udp-blocked",
@@ -190,7 +190,7 @@ def _udp_blocked_alarm(view: ClusterView, paths: list[_ReportedPathProblem]) -> 
     )
 
 
-def _small_mtu_alarm(paths: list[_ReportedPathProblem]) -> Finding:
+def _small_mtu_alarm(paths: list[ReportedPathProblem]) -> Finding:
     size = min(path.problem.segment_bytes for path in paths)
     return build_alarm(
         "links-missing",
