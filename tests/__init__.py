@@ -40,6 +40,8 @@ installs and runs the lowest versions of the test tools that `pyproject.toml` al
 **Tools.** The manual lists the main drills and sweeps. Run these further ones with `python -m`:
 
 - `tests.system.truth.drill 0 19` counts false and unknown verdicts under unannounced faults.
+- `tests.system.truth.drill.promises 0 199` compares what `status` says about clients with real requests.
+  With a single seed, it prints every verdict and every failed request.
 - `tests.system.truth.drill.steadiness 0 11` counts the changes of a verdict during a lasting fault.
 - `tests.cluster.sim.repeat_sweep 1 500` checks that a repeated write takes effect once.
 - `tests.cluster.sim.restart_sweep 1 500` judges the schedule `restarts` with `status`.

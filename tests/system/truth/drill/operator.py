@@ -5,7 +5,7 @@ from __future__ import annotations
 import multiprocessing
 import warnings
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final
+from typing import Final, TypeVar
 
 from cluster.observe.health.advice import AdviceStep, advice_steps
 from cluster.observe.health.findings import assess_health
@@ -15,10 +15,11 @@ from tests.system.truth.drill.cluster import PARTITIONS, RESPONSE_S, SERVED, Dri
 
 ROUNDS_MAX: Final = 4
 """Number of times that the operator reads the advice. A repair can reveal a further fault."""
+T = TypeVar("T")
 
 
-def in_copy(attempt: Callable[[], Iterable[str]]) -> list[str]:
-    """Return the errors of an attempt from a forked process, because a simulation can't be copied."""
+def in_copy(attempt: Callable[[], Iterable[T]]) -> list[T]:
+    """Return the results of an attempt from a forked process, because a simulation can't be copied."""
     context = multiprocessing.get_context("fork")
     receiver, sender = context.Pipe(duplex=False)
     process = context.Process(target=lambda: sender.send(list(attempt())))
