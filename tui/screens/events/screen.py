@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 from cluster.analysis.incidents.model import StageName
 from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
+from cluster.observe.state.system import engine_info, is_inspected
 from cluster.observe.view.episodes.model import episode_id_of
 from cluster.observe.view.format import NAME, counted
 from cluster.observe.view.glyphs import SETS
@@ -183,17 +184,25 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
         _paint_lines(picture, scene, area, shown, clock_decimals=3 if is_unmerged else 0)
         return picture
 
-    appearance = inner, later, scene.selected, scene.glyphs, scene.zone_us
+    appearance = inner, later, _needs_clock(scene), scene.selected, scene.glyphs, scene.zone_us
     picture = _PICTURES.get(lines, appearance, paint_picture)
     paste_with_click_targets(frame, picture, max(0, inner.x - 1), inner.y)
     if not lines:
         _paint_empty_message(frame, scene, inner)
 
 
+def _needs_clock(scene: Scene) -> bool:
+    """Return whether the user didn't start the nodes, and has to match events with other logs."""
+    return is_inspected(scene.view) or engine_info(scene.view) is not None
+
+
 def _paint_lines(
     frame: Frame, scene: Scene, box: Box, lines: list[_Line], *, clock_decimals: int
 ) -> None:
     y, previous = box.y, None
+    has_both = bool(clock_decimals) or box.width >= _CLOCK_FROM_WIDTH
+    has_clock = has_both or _needs_clock(scene)
+    has_offsets = has_both or not has_clock
     incidents = incident_accounts(scene.view, scene.now)
     for _, run in groupby(lines, key=lambda line: id(line.group)):
         group_lines = list(run)
@@ -211,10 +220,8 @@ def _paint_lines(
             scene,
             Box(box.x + 1, y, box.width - 1, len(rows)),
             rows,
-            origin_us=incident.began if incident is not None else 0,
-            clock_decimals=clock_decimals
-            if clock_decimals or box.width >= _CLOCK_FROM_WIDTH
-            else None,
+            origin_us=incident.began if incident is not None and has_offsets else 0,
+            clock_decimals=clock_decimals if has_clock else None,
         )
         for row in rows:
             if scene.selected and any(_involves_node(line, scene.selected) for line in row.lines):
