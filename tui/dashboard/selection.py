@@ -44,6 +44,7 @@ from tui.screens.external.following import (
     matching_traffic,
 )
 from tui.screens.messages.story_pictures import picture_entries
+from tui.screens.overview.history_panel import RowKey
 from tui.screens.recovery.stage_selection import STAGE_TARGET, adjacent_stage, clicked_stage
 
 
@@ -87,6 +88,8 @@ class Selection(Struct, frozen=True):
     """Whether the sheet with the whole diagnosis is open."""
     is_enlarged: bool = False
     """Whether the Overview shows the followed key's large picture."""
+    history_row: RowKey | None = None
+    """The selected row of the history's sheet, or None if that sheet is closed."""
 
     @property
     def has_text_sheet(self) -> bool:
@@ -119,7 +122,7 @@ def _apply_general_shortcut(
     ):
         return replace(selection, look=trace)
     if action in SCREENS:
-        return replace(selection, screen=action, help=False, diagnosis=False, log=False, scroll=0)
+        return replace(_without_sheets(without_chosen_incident(selection)), screen=action, scroll=0)
     match action:
         case "next_screen" | "previous_screen":
             step = 1 if action == "next_screen" else -1
@@ -294,9 +297,17 @@ def open_screen(selection: Selection, screen: ScreenName) -> Selection:
     """Open a screen, and remember the current tab so that Escape can return to it."""
     is_detail = selection.screen in ("node", "key", "applications")
     parent_tab = selection.parent_tab if is_detail else selection.screen
-    return replace(
-        selection, screen=screen, parent_tab=parent_tab, help=False, diagnosis=False, log=False
-    )
+    return replace(_without_sheets(selection), screen=screen, parent_tab=parent_tab)
+
+
+def without_chosen_incident(selection: Selection) -> Selection:
+    """Let the Recovery tab show the leading incident again, in place of one from the history."""
+    is_chosen = selection.stage is not None and selection.stage.chosen is not None
+    return replace(selection, stage=None) if is_chosen else selection
+
+
+def _without_sheets(selection: Selection) -> Selection:
+    return replace(selection, help=False, diagnosis=False, log=False, history_row=None)
 
 
 def _open_node_screen(selection: Selection, view: ClusterView) -> Selection:

@@ -79,7 +79,8 @@ class StageWalk:
             selection = open_screen(self._state.selection, "recovery")
             if selection.selected not in route.incident.subjects:
                 selection = replace(selection, selected=None)  # It could have another incident.
-            stage = selection_of(route.incident, stages[index].name)
+            chosen = selection.stage.chosen if selection.stage is not None else None
+            stage = replace(selection_of(route.incident, stages[index].name), chosen=chosen)
             self._state.selection = replace(selection, stage=stage)
             self._state.show_notice(NO_HISTORY)
         return True

@@ -125,6 +125,7 @@ _TO_ASCII: Final = _AsciiTable(
             **dict.fromkeys("║╔╗╚╝╠╣", "#"),
             **dict.fromkeys("←◂", "<"),
             **dict.fromkeys("→▸≥", ">"),
+            "↔": "-",
             **dict.fromkeys("↑▲▴", "^"),
             **dict.fromkeys("↓▼▾", "v"),
             **dict.fromkeys("│┃▏▐▌├", "|"),

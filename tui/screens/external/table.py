@@ -27,7 +27,12 @@ class Column(NamedTuple):
 
 
 def paint_table(
-    frame: Frame, box: Box, columns: Sequence[Column], *, shrink_first_column: bool = True
+    frame: Frame,
+    box: Box,
+    columns: Sequence[Column],
+    *,
+    shrink_first_column: bool = True,
+    has_headings: bool = True,
 ) -> NextColumn:
     """Draw a table with a heading row, and return the x coordinate to the right of the table.
 
@@ -35,7 +40,7 @@ def paint_table(
     is true, the first column is shortened before other columns are omitted.
     """
     filled = [column for column in columns if any(text for text, _ in column.cells)]
-    if not filled or box.height < 2:
+    if not filled or box.height < 1 + has_headings:
         return box.x
     widths = [column.width for column in filled]
     excess = sum(widths) + _GAP * (len(widths) - 1) - box.width if shrink_first_column else 0
@@ -44,8 +49,8 @@ def paint_table(
     for column, width in zip(filled, widths, strict=True):
         if x + width > box.right:
             continue
-        cells = [(column.heading, "muted"), *column.cells][: box.height]
-        for y, (text, role) in enumerate(cells, start=box.y):
+        cells = [(column.heading, "muted"), *column.cells] if has_headings else column.cells
+        for y, (text, role) in enumerate(cells[: box.height], start=box.y):
             shown = fit(text, width)
             left = x + width - text_width(shown) if column.right else x
             frame.text(left, y, shown, role, bold=role in ("title", "selection"))

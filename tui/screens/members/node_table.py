@@ -9,7 +9,12 @@ from tui.draw.panel import Box, paint_panel
 from tui.explain.ring_state import LABEL_WIDTH
 from tui.scene import Scene
 from tui.screens.overview.membership_panel import membership_status
-from tui.screens.panels.members_table import paint_table, summarize_members
+from tui.screens.panels.members_table import (
+    columns_beside_history,
+    paint_history_column,
+    paint_table,
+    summarize_members,
+)
 from tui.screens.panels.parts import filtered_nodes, hidden_rows_text
 
 _FIXED_ROWS: Final = 3
@@ -33,4 +38,5 @@ def paint_node_table(frame: Frame, scene: Scene, box: Box) -> None:
     inner = paint_panel(frame, box, "Nodes", subtitle=subtitle, status=status, status_role=role)
     if names and rows > 0:
         members = summarize_members(scene, max(LABEL_WIDTH, box.width // 4))
-        paint_table(frame, members, inner, names, with_views=False)
+        columns = columns_beside_history(members, names, inner.width, with_views=False)
+        paint_table(frame, members, inner, names, columns, paint_rest=paint_history_column)

@@ -29,6 +29,7 @@ from tui.scene import Scene
 from tui.screens.external.process_tags import name_counts
 from tui.screens.panels.members_table import (
     MemberRows,
+    columns_beside_history,
     current_master_cell,
     paint_history_column,
     paint_node_name,
@@ -66,12 +67,13 @@ def paint_membership_panel(
         subtitle=subtitle or ("a row is one node's view" if as_table and len(names) > 1 else ""),
         status=status,
         status_role=role,
-        legend=_write_guarantees_legend(scene, box.width),
+        legend=write_guarantees_legend(scene, box.width),
     )
     if content.height < 1 or content.width < 12 or not names:
         return
     if as_table:
-        paint_table(frame, members, content, names)
+        columns = columns_beside_history(members, names, content.width)
+        paint_table(frame, members, content, names, columns, paint_rest=paint_history_column)
     elif one_row_each:
         _paint_node_rows(frame, members, content, names)
     else:
@@ -110,7 +112,7 @@ def membership_status(scene: Scene) -> StyledVariants:
     ), role
 
 
-def _write_guarantees_legend(scene: Scene, width: int) -> list[StyledText]:
+def write_guarantees_legend(scene: Scene, width: int) -> list[StyledText]:
     """Return the legend of the Membership panel, which shows whether each guarantee about client
     writes holds. Violated guarantees come first.
     """

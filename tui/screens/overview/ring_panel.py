@@ -33,12 +33,12 @@ _BAND_ROWS_MIN: Final = 11
 _PANELS: Final = IdentityCache[Frame](4)
 
 
-def paint_owners_panel(frame: Frame, scene: Scene, box: Box) -> None:
+def paint_owners_panel(frame: Frame, scene: Scene, box: Box, *, has_key_row: bool = True) -> None:
     state = ring_state(scene)
     if state.table is None:
         return
     summary = with_even_thickness(scene, summarise_cluster(scene))
-    location = drawn_location(scene) or highlighted_key_location(scene)
+    location = (drawn_location(scene) or highlighted_key_location(scene)) if has_key_row else None
     ring = ListedRing(state.table, (location,) if location else (), summary.move)
     shares, warnings = node_shares(scene, summary.move), ring_disagreement_legend(scene)
     marks = tuple((each.glyph(scene.glyphs), each.cut_off) for each in state.states.values())
@@ -47,28 +47,31 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
     def draw() -> Frame:
         panel = Frame(box.width, box.height)
-        picture, legend, key_row = _divide_panel(scene, ring, Box(0, 0, box.width, box.height))
+        whole = Box(0, 0, box.width, box.height)
+        picture, legend, key_row = _divide_panel(scene, ring, whole, has_key_row=has_key_row)
         if location is None:
             legend = legend._replace(height=legend.height + key_row.height)
         overflow = _paint_legend(panel, scene, legend, summary, shares)
-        paint_border(panel, Box(0, 0, box.width, box.height), summary, warnings + overflow, "ring")
+        paint_border(panel, whole, summary, warnings + overflow, "ring")
         band = _draw_band(scene, picture, summary, ring, shares)
         paste_with_click_targets(panel, band, picture.x, picture.y)
         paint_key_row(panel, scene, ring, key_row)
         return panel
 
-    key = nodes, appearance, location, scene.selected
+    key = nodes, appearance, location, scene.selected, has_key_row
     panel = _PANELS.get_for_all((summary, state.table), key, draw)
     paste_with_click_targets(frame, panel, box.x, box.y)
 
 
-def _divide_panel(scene: Scene, ring: ListedRing, box: Box) -> tuple[Box, Box, Box]:
+def _divide_panel(
+    scene: Scene, ring: ListedRing, box: Box, *, has_key_row: bool
+) -> tuple[Box, Box, Box]:
     """Return the places of the band, the legend and the key's row. No key changes their sizes."""
     inner = box.inset(1, 1)
     if inner.width >= 2 * inner.height + _BESIDE_WIDTH_MIN:
         picture, text = inner.split_left(2 * inner.height + 2)
         return picture, *text.inset(0, 2).split_bottom(key_row_height(scene, ring, text.width))
-    rest, key_row = inner.split_bottom(key_row_height(scene, ring, inner.width))
+    rest, key_row = inner.split_bottom(key_row_height(scene, ring, inner.width) * has_key_row)
     rows = max(_BAND_ROWS_MIN, min(inner.width // 2, rest.height - _LEGEND_ROWS))
     _, rest = rest.split_top(max(0, rest.height - rows - _LEGEND_ROWS - 1) // 2)
     return *rest.split_top(rows), key_row

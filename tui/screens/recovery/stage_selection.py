@@ -33,12 +33,18 @@ def selection_of(incident: IncidentAccount | None, name: StageName) -> StageSele
     return StageSelection(incident.began if incident is not None else 0, name)
 
 
+def _selection_on_tab(scene: Scene, name: StageName | None) -> StageSelection:
+    """Return the selection of a stage of the displayed incident, which stays chosen if it was."""
+    incident, chosen = displayed_incident(scene), scene.stage.chosen if scene.stage else None
+    return StageSelection(incident.began if incident is not None else 0, name, chosen)
+
+
 def selected_stage_index(
     scene: Scene, incident: IncidentAccount | None, stages: list[IncidentStage]
 ) -> int | None:
     """Return the index of the selected stage. A selection doesn't apply to another incident."""
     for index, stage in enumerate(stages):
-        if scene.stage == selection_of(incident, stage.name):
+        if scene.stage and replace(scene.stage, chosen=None) == selection_of(incident, stage.name):
             return index
     return None
 
@@ -61,7 +67,7 @@ def adjacent_stage(scene: Scene, step: int) -> StageSelection:
     incident = displayed_incident(scene)
     stages = incident_stages(scene.view, scene.now, incident)
     index = (drawn_stage_index(scene, incident, stages) + step) % len(stages)
-    return selection_of(incident, stages[index].name)
+    return _selection_on_tab(scene, stages[index].name)
 
 
 def stage_click_target(stage: IncidentStage) -> str:
@@ -71,8 +77,10 @@ def stage_click_target(stage: IncidentStage) -> str:
 def clicked_stage(scene: Scene, target: str) -> StageSelection | None:
     """Return the selection after a click on a stage. A second click clears the selection."""
     name = next(name for name in ALL_STAGES if target == f"{STAGE_TARGET}{name}")
-    clicked = selection_of(displayed_incident(scene), name)
-    return None if clicked == scene.stage else clicked
+    clicked = _selection_on_tab(scene, name)
+    if clicked != scene.stage:
+        return clicked
+    return _selection_on_tab(scene, None) if clicked.chosen is not None else None
 
 
 def drawn_stage_messages(scene: Scene) -> ScreenLink | None:

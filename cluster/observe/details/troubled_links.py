@@ -1,0 +1,45 @@
+"""The links between running nodes that lose some or all of their traffic."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from cluster.observe.health.problems.connectivity.network import reported_path_problems
+from cluster.observe.state.assessment import assess
+from cluster.observe.state.nodes.stability import instabilities
+from cluster.observe.state.sides import blocked_links
+from cluster.observe.view.model import ClusterView
+from cluster.values.members import NodeId
+
+_PATH_PROBLEMS: Final = {
+    "tcp-blocked": "no TCP",
+    "udp-blocked": "no UDP",
+    "mtu-too-small": "small MTU",
+}
+
+
+class TroubledLink(NamedTuple):
+    source: NodeId
+    target: NodeId
+    problem: str
+    is_mutual: bool
+    """Whether the problem concerns both directions."""
+
+
+def troubled_links(view: ClusterView, now: int) -> list[TroubledLink]:
+    """Return each link once for each of its problems. A link to a stopped node isn't troubled."""
+    found = [(source, target, "cut") for source, target in blocked_links(view)]
+    if any(node.path_problems for node in view.nodes.values()):
+        for kind, paths in reported_path_problems(assess(view, now)).items():
+            found += ((each.node, each.problem.peer, _PATH_PROBLEMS[kind]) for each in paths)
+    for period in instabilities(view, now):
+        if period.kind == "link":
+            one, other = period.nodes
+            found += (one, other, "unstable"), (other, one, "unstable")
+    links: dict[tuple[NodeId, NodeId, str], TroubledLink] = {}
+    for source, target, problem in found:
+        if (target, source, problem) in links:
+            links[target, source, problem] = TroubledLink(target, source, problem, is_mutual=True)
+        else:
+            links[source, target, problem] = TroubledLink(source, target, problem, is_mutual=False)
+    return list(links.values())

@@ -1,0 +1,258 @@
+"""The History panel, which has the latest rows of past trouble, and the sheet that has them all.
+
+╭ H History 2 of 7 ──────────────────────────────── Complete since 14:02:10 ─╮
+│ from      until       lasted  failed at nodes                              │
+│ 15:23:40  ongoing     31.9 s                0  n2 is stopped or cut off    │
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from datetime import UTC, datetime
+from functools import partial
+from typing import Final, NamedTuple
+
+from cluster.observe.view.format import age, counted, duration, with_labels
+from cluster.observe.view.glyphs import SETS
+from cluster.observe.view.text_width import text_width
+from cluster.observe.view.trouble import TroubleList, TroubleRow
+from cluster.observe.wording.trouble_list import coverage_texts
+from tui.draw.frame import Button, Frame, StyledSpan, StyledText
+from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.draw.wrapping import fit_sentence, wrap
+from tui.explain.ring_state import short_node_labels
+from tui.scene import Scene, format_clock
+from tui.screens.chrome.footer import format_key_label
+from tui.screens.chrome.layout import body_box
+from tui.screens.external.table import Column, paint_table
+from tui.screens.sheets.sheet import paint_popup, wrap_styled
+
+ROW_TARGET: Final = "trouble/"
+"""Prefix of a row's key in a click target."""
+_TITLE_WIDTH: Final = len("╭ H History ")
+_STATUS_MARGIN: Final = 5
+_HEADINGS_FROM_ROWS: Final = 3
+_ALL_COLUMNS_FROM: Final = 96
+_DAY_US: Final = 24 * 3600 * 1_000_000
+_INDENT: Final = "    "
+
+
+class RowKey(NamedTuple):
+    """Identifies a row while the list grows at both ends."""
+
+    began: int
+    ordinal: int = 0
+    """The position among the rows with the same start."""
+
+    @property
+    def target(self) -> str:
+        return f"{ROW_TARGET}{self.began}/{self.ordinal}"
+
+    @classmethod
+    def from_target(cls, target: str) -> RowKey:
+        return cls(*map(int, target.removeprefix(ROW_TARGET).split("/")))
+
+
+def keyed_rows(rows: Sequence[TroubleRow]) -> dict[RowKey, TroubleRow]:
+    """Return the rows by their keys, newest first."""
+    keyed: dict[RowKey, TroubleRow] = {}
+    seen = Counter[int]()
+    for row in reversed(rows):
+        keyed[RowKey(row.began, seen[row.began])] = row
+        seen[row.began] += 1
+    return keyed
+
+
+def position_of(key: RowKey, keys: Sequence[RowKey]) -> int:
+    """Return the index of a key, or of the nearest one if its row has been merged into another."""
+    distances = [(abs(each.began - key.began), each != key) for each in keys]
+    return distances.index(min(distances)) if keys else 0
+
+
+def format_moment(scene: Scene, time_us: int) -> str:
+    """Format a clock time. A time on another day than the displayed one also gets its date."""
+    clock, local_us = format_clock(scene, time_us, 0), time_us + scene.zone_us
+    if local_us // _DAY_US == (scene.now + scene.zone_us) // _DAY_US:
+        return clock
+    day = datetime.fromtimestamp(local_us // 1_000_000, UTC)
+    return f"{day:%b} {day.day} {clock}"
+
+
+def _start_text(scene: Scene, row: TroubleRow) -> str:
+    return f"{'by ' if row.began_earlier else ''}{format_moment(scene, row.began)}"
+
+
+def _end_cell(scene: Scene, row: TroubleRow) -> StyledSpan:
+    return (format_clock(scene, row.ended, 0), "") if row.ended else ("ongoing", "bad")
+
+
+def _length_text(
+    scene: Scene, row: TroubleRow, format_length: Callable[[int], str] = duration
+) -> str:
+    """Return the duration so far. It is empty for an open row that begins after the displayed time."""
+    length_us = (row.ended or scene.now) - row.began
+    return f"{'≥' if row.began_earlier else ''}{format_length(length_us)}" if length_us >= 0 else ""
+
+
+def _failures_cell(row: TroubleRow) -> StyledSpan:
+    if row.failed_requests is None:
+        return "–", "faint"
+    return f"{row.failed_requests:,}", "bad" if row.failed_requests else "faint"
+
+
+def _empty_text(trouble: TroubleList) -> str:
+    has_evidence = trouble.complete_since and not trouble.is_reading
+    return "No trouble is known in that time." if has_evidence else ""
+
+
+# --- the panel ------------------------------------------------------------------------------------
+
+
+def paint_history_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    trouble = scene.trouble or TroubleList()
+    has_headings = box.height - 2 >= _HEADINGS_FROM_ROWS
+    count = max(0, box.height - 2 - has_headings)
+    rows = keyed_rows(trouble.rows[max(0, len(trouble.rows) - count) :])
+    subtitle = f"{count} of {len(trouble.rows):,}" if len(trouble.rows) > count else ""
+    coverage = coverage_texts(trouble, partial(format_moment, scene))
+    room = box.width - _TITLE_WIDTH - _STATUS_MARGIN - len(subtitle) - 2
+    is_partial = trouble.is_reading or trouble.shorter_memories or not trouble.complete_since
+    inner = paint_panel(
+        frame,
+        box,
+        "H History" if scene.takes_keys else "History",
+        subtitle=subtitle,
+        status=[first_fitting(coverage, room) or coverage[-1]],
+        status_role="warn" if is_partial else "muted",
+    )
+    if scene.takes_keys:
+        frame.text(box.x + 2, box.y, "H", "accent", bold=True)
+        frame.add_hitbox(box.x + 1, box.y, _TITLE_WIDTH - 1, 1, Button("history"))
+    if not trouble.rows:
+        frame.text(inner.x, inner.y, _empty_text(trouble), "muted")
+    elif rows:
+        _paint_rows(frame, scene, inner, rows, has_headings=has_headings)
+
+
+def _columns(scene: Scene, rows: Sequence[TroubleRow], width: int) -> list[Column]:
+    starts = Column("from", [(_start_text(scene, row), "") for row in rows])
+    if width < _ALL_COLUMNS_FROM:
+        ends = [
+            (_length_text(scene, row, age), "muted") if row.ended else _end_cell(scene, row)
+            for row in rows
+        ]
+        return [starts, Column("lasted", ends, right=True)]
+    columns = [
+        starts,
+        Column("until", [_end_cell(scene, row) for row in rows]),
+        Column("lasted", [(_length_text(scene, row), "muted") for row in rows], right=True),
+    ]
+    if any(row.failed_requests is not None for row in rows):
+        columns.append(Column("failed at nodes", list(map(_failures_cell, rows)), right=True))
+    return columns
+
+
+def _paint_rows(
+    frame: Frame, scene: Scene, box: Box, rows: dict[RowKey, TroubleRow], *, has_headings: bool
+) -> None:
+    columns = _columns(scene, list(rows.values()), box.width)
+    if not has_headings:
+        columns = [_with_unit(column) for column in columns]
+    x = paint_table(frame, box, columns, shrink_first_column=False, has_headings=has_headings)
+    labels = short_node_labels(scene)
+    for y, (key, row) in enumerate(rows.items(), box.y + has_headings):
+        texts = [text for text in (row.text, row.short) if text]
+        texts.append(with_labels(texts[-1], labels))
+        text = first_fitting(texts, box.right - x) or fit_sentence(texts[-1], box.right - x)
+        frame.text(x, y, text, "muted" if row.began > scene.now else "")
+        frame.add_hitbox(box.x, y, box.width, 1, key.target)
+
+
+def _with_unit(column: Column) -> Column:
+    """Return a column for a table without headings, in which a count must name its noun."""
+    if column.heading != "failed at nodes":
+        return column._replace(heading="")
+    cells = [(f"{text} failed" if role == "bad" else "", role) for text, role in column.cells]
+    return Column("", cells, right=True)
+
+
+# --- the sheet ------------------------------------------------------------------------------------
+
+
+def paint_history_sheet(frame: Frame, scene: Scene, selected: RowKey) -> None:
+    """Draw every row with its whole text over a screen, scrolled to the selected row."""
+    trouble, box = scene.trouble or TroubleList(), body_box(frame.width, frame.height)
+    inner, rows = box.inset(2, 1), keyed_rows(trouble.rows)
+    keys = list(rows)
+    index = position_of(selected, keys)
+    head = _coverage_lines(scene, trouble, inner)
+    area = inner.split_top(len(head))[1]
+    entries = _visible_entries(scene, list(rows.values()), index, area)
+    lines = [line for entry in entries.values() for line in entry]
+    legend: list[StyledText] = [[("esc", "accent"), (" close", "muted")]]
+    if rows:
+        legend.append([(format_key_label("↑↓", scene), "accent"), (" select", "muted")])
+        legend.append([("enter", "accent"), (" open its stages or its moment", "muted")])
+    frame.remove_click_targets(0, box.bottom)
+    frame.scroll_max = 0  # The wheel moves the selection.
+    paint_popup(
+        frame,
+        box,
+        "History",
+        [*head, *(lines or [[(_empty_text(trouble), "muted")]])],
+        subtitle="newest first",
+        status=[f"{index + 1} of {len(rows):,}"] if rows else [],
+        legend=legend,
+    )
+    y = area.y
+    for position, entry in entries.items():
+        height = min(len(entry), area.bottom - y)
+        frame.add_hitbox(area.x, y, area.width, height, keys[position].target)
+        y += height
+
+
+def _coverage_lines(scene: Scene, trouble: TroubleList, box: Box) -> list[StyledText]:
+    """Return the longest statement of completeness that leaves most rows to the list."""
+    lines: list[StyledText] = []
+    for text in coverage_texts(trouble, partial(format_moment, scene)):
+        lines = wrap_styled(f"{text}.", box.width, "muted")
+        if len(lines) <= box.height // 3:
+            break
+    return [*lines, []]
+
+
+def _visible_entries(
+    scene: Scene, rows: Sequence[TroubleRow], index: int, box: Box
+) -> dict[int, list[StyledText]]:
+    """Return the lines of the rows on the page that has the selected row, by the rows' positions."""
+    page: dict[int, list[StyledText]] = {}
+    for position, row in enumerate(rows):
+        entry = _entry_lines(scene, row, box.width, is_selected=position == index)
+        if page and sum(map(len, page.values())) + len(entry) > box.height:
+            if position > index:
+                break
+            page = {}
+        page[position] = entry
+    return page
+
+
+def _entry_lines(
+    scene: Scene, row: TroubleRow, width: int, *, is_selected: bool
+) -> list[StyledText]:
+    mark = SETS[scene.glyphs].here if is_selected else " "
+    end = f" to {format_moment(scene, row.ended)}" if row.ended else ""
+    role = "accent" if is_selected else "title"
+    heading: StyledText = [(f"{mark} {_start_text(scene, row)}{end}", role)]
+    details: list[StyledSpan] = [] if row.ended else [_end_cell(scene, row)]
+    details.append((_length_text(scene, row), "muted"))
+    if row.failed_requests is not None:
+        failures = f"{counted(row.failed_requests, 'request')} failed at nodes"
+        details.append((failures, "bad" if row.failed_requests else "muted"))
+    lines = [heading]
+    for text, colour in details:
+        if sum(text_width(each) for each, _ in lines[-1]) + text_width(text) + 2 > width:
+            lines.append([("  ", "")])
+        lines[-1] = [*lines[-1], (f"  {text}", colour)]
+    texts = wrap(row.text, max(1, width - len(_INDENT)), break_on_hyphens=False)
+    return [*lines, *([(_INDENT + text, "")] for text in texts)]
