@@ -10,14 +10,11 @@ import asyncio
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable
-from typing import Final, Protocol, get_args
+from typing import Final, Protocol
 
-import msgspec
-
-from cluster.analysis.incidents.member_views import OBSERVED_KINDS, ElectionPayload
 from cluster.config import SECOND, SpreadConfig
-from cluster.facts.envelope import Fact, decode_fact
-from cluster.facts.node import FactsLost, MasterChosen, WritesDiscarded
+from cluster.facts.envelope import Fact
+from cluster.facts.node import FactsLost
 from cluster.protocol.messages import BroadcastItem
 from cluster.values.members import EpochAndSeq, NodeId
 from cluster.values.snapshot import DroppedMessageCount
@@ -314,55 +311,3 @@ class TopicListeners:
         for listeners in topics.values():
             for listener in listeners:
                 listener.close()
-
-
-_encode = msgspec.msgpack.Encoder().encode
-_RETAINED_KINDS: Final = OBSERVED_KINDS | {WritesDiscarded, *get_args(ElectionPayload)}
-DISCARDS_MAX: Final = 16
-
-
-class IncidentFacts:
-    """A buffer of the latest events that incident analysis needs
-    (`cluster.analysis.incidents.member_views.OBSERVED_KINDS`), of the elections, and of discarded writes.
-
-    The full log of a busy node covers only a minute or two, and extending it to half an hour would
-    take tens of megabytes. The events are stored encoded, because small Python objects take ten
-    times as much memory.
-    """
-
-    def __init__(self, facts_max: int) -> None:
-        self._facts_max = facts_max
-        self._encoded_facts: deque[bytes] = deque()
-        self._lost = 0
-        self._last_lost: bytes | None = None
-        self._master_choices: deque[Fact] = deque(maxlen=2)
-        """The events in which the node chose its latest two masters. They outlast the buffer,
-        because nothing else shows that a node that has failed was the master.
-        """
-        self._discards: deque[Fact] = deque(maxlen=DISCARDS_MAX)
-        """The latest events about discarded writes, which outlast the buffer too."""
-
-    def append(self, fact: Fact) -> None:
-        if type(fact.payload) not in _RETAINED_KINDS:
-            return
-        if isinstance(fact.payload, MasterChosen) and fact.payload.master:
-            self._master_choices.append(fact)
-        elif isinstance(fact.payload, WritesDiscarded):
-            self._discards.append(fact)
-        if len(self._encoded_facts) >= self._facts_max:
-            self._last_lost = self._encoded_facts.popleft()
-            self._lost += 1
-        self._encoded_facts.append(_encode(fact))
-
-    def read(self) -> list[Fact]:
-        """Return the retained events, oldest first. If older events were evicted, the list starts
-        with a `FactsLost` marker, which is followed by the evicted events that outlast the buffer.
-        """
-        facts = [decode_fact(encoded) for encoded in self._encoded_facts]
-        if self._last_lost is not None:
-            last = decode_fact(self._last_lost)
-            lost = FactsLost(self._lost)
-            marker = Fact(last.node, last.epoch, last.seq, last.at, last.hlc, lost)
-            lasting = sorted((*self._master_choices, *self._discards), key=lambda fact: fact.seq)
-            return [marker, *(fact for fact in lasting if fact.seq <= last.seq), *facts]
-        return facts

@@ -45,7 +45,7 @@ class FailureRun(Struct, frozen=True):
     last_failed_at: int
 
 
-class _Report(NamedTuple):
+class FailureReport(NamedTuple):
     """The failures of one node in one interval."""
 
     ended: int
@@ -57,7 +57,7 @@ class _Report(NamedTuple):
 
 class FailureCollector:
     def __init__(self) -> None:
-        self._reports: list[_Report] = []
+        self.reports: list[FailureReport] = []
         self._known: set[NodeId] = set()
         """The nodes that have reported, or that a peer has heard from."""
         self._has_served = False
@@ -73,7 +73,7 @@ class FailureCollector:
             self._follow_start(fact, report, cluster)
             if failed := _count_failures(report):
                 began, code = fact.at - report.interval_us, _leading_code(report)
-                self._reports.append(_Report(fact.at, began, fact.node, failed, code))
+                self.reports.append(FailureReport(fact.at, began, fact.node, failed, code))
 
     def _follow_start(self, fact: Fact, report: PulseReported, cluster: ObservedCluster) -> None:
         """Extend the cluster's start for each new member, until the cluster has served requests and
@@ -93,25 +93,29 @@ class FailureCollector:
         self._has_served |= requests.tried > requests.failed
 
     def count_during(self, period: Instability) -> int:
-        return sum(each.failed for each in self._reports if period.was_active_at(each.ended))
+        return sum(each.failed for each in self.reports if period.was_active_at(each.ended))
 
     def runs(self, now: int, periods: Sequence[Instability]) -> list[FailureRun]:
         """Return the runs of the failures that these periods don't count. A run that outlasts the
         cluster's start keeps the failures during that start.
         """
-        groups: list[list[_Report]] = []
-        for report in sorted(self._reports):
-            if any(period.was_active_at(report.ended) for period in periods):
-                continue
-            if not groups or report.ended > groups[-1][-1].ended + RUN_GAP_US:
-                groups.append([])
-            groups[-1].append(report)
+        others = (r for r in self.reports if not any(p.was_active_at(r.ended) for p in periods))
         runs: list[FailureRun] = []
-        for group in groups:
+        for group in grouped_by_calms(sorted(others)):
             later = (each.failed for each in group if each.ended > self._start_ends_at)
             if sum(later) >= RUN_FAILURES_MIN:
-                runs.append(_run_of(group, now))
+                runs.append(run_of(group, now))
         return runs
+
+
+def grouped_by_calms(reports: Iterable[FailureReport]) -> list[list[FailureReport]]:
+    """Split sorted reports at each calm that ends a run."""
+    groups: list[list[FailureReport]] = []
+    for report in reports:
+        if not groups or report.ended > groups[-1][-1].ended + RUN_GAP_US:
+            groups.append([])
+        groups[-1].append(report)
+    return groups
 
 
 def _count_failures(report: PulseReported) -> int:
@@ -130,7 +134,7 @@ def _leading_code(report: PulseReported) -> str:
     return next((printable_text(error.code) for error in errors if error.last_at >= since), "")
 
 
-def _run_of(reports: Sequence[_Report], now: int) -> FailureRun:
+def run_of(reports: Sequence[FailureReport], now: int) -> FailureRun:
     codes = Counter[str]()
     for report in reports:
         codes[report.code] += report.failed

@@ -32,6 +32,7 @@ from cluster.values.members import NodeId
 
 _SETTLED_US: Final = 5 * SECOND
 """Microseconds after a lapse by which its nodes have reported any stall that excuses it."""
+_Lapses = dict[tuple[int, int, tuple[NodeId, ...]], Lapse]
 
 
 class UnstablePeriod(Struct, frozen=True):
@@ -61,10 +62,8 @@ class UnstablePeriod(Struct, frozen=True):
         return any((each.subjects, each.began) == identity for each in self.symptoms)
 
 
-def effects_text(failed_requests: int, symptoms: int = 0, code: str = "") -> str:
+def effects_text(failed_requests: int, symptoms: int = 0) -> str:
     text = f"The nodes recorded {counted(failed_requests, 'failed request')}, not counting clients' timeouts."
-    if code:
-        text += f" The leading error was `{code}`."
     if symptoms:
         noun = "false alarm or brief outage" if symptoms == 1 else "false alarms or brief outages"
         text += f" The period includes {symptoms:,} {noun}, which --json lists."
@@ -73,7 +72,7 @@ def effects_text(failed_requests: int, symptoms: int = 0, code: str = "") -> str
 
 class PeriodCollector:
     def __init__(self) -> None:
-        self._lapses: dict[tuple[int, int, tuple[NodeId, ...]], Lapse] = {}
+        self._lapses: _Lapses = {}
         self.failures = FailureCollector()
         self._collected_at = 0
 
@@ -82,18 +81,16 @@ class PeriodCollector:
         self.failures.add(facts, cluster)
         if now >= self._collected_at + _SETTLED_US:
             self._collected_at = now
-            self._keep(each for each in lapses_of(cluster) if each.ended < now - _SETTLED_US)
-
-    def _keep(self, lapses: Iterable[Lapse]) -> None:
-        for lapse in lapses:  # The first cause stays, because a restart erases a node's stalls.
-            self._lapses.setdefault((lapse.ended, lapse.began, lapse.nodes), lapse)
+            settled = (each for each in lapses_of(cluster) if each.ended < now - _SETTLED_US)
+            _add_lapses(self._lapses, settled)
 
     def periods(
         self, view: ClusterView, now: int, incidents: Sequence[Incident]
     ) -> list[UnstablePeriod]:
         """Return the periods at the end of the history. An injected fault causes none."""
-        self._keep(lapses_of(view.casebook.lives))
-        lapses = list(self._lapses.values())
+        known = dict(self._lapses)
+        _add_lapses(known, lapses_of(view.casebook.lives))
+        lapses = list(known.values())
         for fault in (each for each in incidents if each.fault):
             lapses = [e for e in lapses if e.ended < fault.began or e.began > (fault.ended or now)]
         remaining = [each for each in incidents if _is_minor(account_of(view, now, each))]
@@ -105,6 +102,11 @@ class PeriodCollector:
             is_over = with_early_end(view, now, found).held_until <= now
             periods.append(UnstablePeriod(found, is_over, failed, symptoms))
         return periods
+
+
+def _add_lapses(known: _Lapses, lapses: Iterable[Lapse]) -> None:
+    for lapse in lapses:  # The first cause stays, because a restart erases a node's stalls.
+        known.setdefault((lapse.ended, lapse.began, lapse.nodes), lapse)
 
 
 def _is_minor(incident: Incident) -> bool:

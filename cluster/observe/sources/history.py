@@ -1,6 +1,6 @@
 """Starts the dashboard of a running masterless cluster with the history that its nodes retain.
 
-The history (`GET /record`) is the same that `incidents` reads. It has no snapshots, so the cluster
+The history (`GET /record`) is the same that `incidents` reads. It lacks the messages, so the cluster
 can't be drawn at an earlier time. It is therefore folded into the first view, and the timeline
 begins with that view.
 """
@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.log import log_before_history
 from cluster.analysis.masters import MasterSpan
 from cluster.facts.envelope import Fact
-from cluster.facts.node import FactsLost, MasterChosen, WritesDiscarded
+from cluster.facts.node import FactsLost, MasterChosen, SnapshotTaken, WritesDiscarded
 from cluster.observe.fold.fold import fold
 from cluster.observe.sources.live import FactSink, LiveSource, with_access
 from cluster.observe.sources.own_clusters import with_launcher
@@ -48,7 +48,9 @@ class SourceWithHistory:
 
 async def first_view(history: Sequence[Fact], streamed: Sequence[Fact]) -> ClusterView:
     """Fold the nodes' history and the start of their streams, without blocking the event loop."""
-    facts = prepend_history(history, streamed)
+    # Discarded facts are no loss of this observer, and a node's last snapshot dates its stream.
+    events = (each for each in history if not isinstance(each.payload, FactsLost | SnapshotTaken))
+    facts = prepend_history(events, streamed)
     view = ClusterView(casebook=log_before_history(streamed))
     for start in range(0, len(facts), _FACTS_PER_BATCH):
         view = fold(view, facts[start : start + _FACTS_PER_BATCH])
@@ -116,8 +118,7 @@ def prepend_history(history: Iterable[Fact], streamed: Sequence[Fact]) -> list[F
     earlier: list[Fact] = []
     for fact in history:
         start = stream_starts.get(fact.node)
-        # Every long-running node has discarded old facts, which is no loss of this observer.
-        if start and (fact.epoch, fact.seq) <= start and not isinstance(fact.payload, FactsLost):
+        if start and (fact.epoch, fact.seq) <= start:
             earlier.append(fact)
     earlier.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
     return [*earlier, *streamed]

@@ -44,10 +44,14 @@ class TroubleList(Struct, frozen=True, kw_only=True):
     rows: tuple[TroubleRow, ...] = ()
     """The rows in the order of their starts."""
     complete_since: int = 0
-    """The start of the period that the list covers, or 0 if it covers none yet."""
+    """The start of the period that the list covers, or 0 if it might have gaps."""
     shorter_memories: dict[NodeId, int] = {}
     """The nodes whose own trouble is known only from a later time, with that time. It is 0 for a
     node that couldn't be read.
     """
+    without_snapshots: tuple[NodeId, ...] = ()
+    """The nodes that retain no snapshots, so that no alarm before `complete_since` is known."""
+    is_external: bool = False
+    """Whether the cluster is an external system, which retains no history."""
     is_reading: bool = False
     """Whether the past is still being analyzed, so that rows are missing."""

@@ -7,6 +7,8 @@ import sys
 from collections.abc import Callable
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.config import SECOND
 from cluster.observe.recording.history import RecordedHistory
 from cluster.observe.view.glyphs import GlyphSet, convert_for_glyph_set
@@ -68,8 +70,8 @@ def print_script_result(
     is_tour = isinstance(script, TourScript)
     lines: list[str] = []
     if (view := script.final_view) is not None:
-        history = RecordedHistory(view, view.at, list(view.incidents), has_alarms=False)
-        document = recorded_incidents_document(history, "")
+        history = RecordedHistory(view, view.at, list(view.incidents))
+        document = replace(recorded_incidents_document(history, ""), history=None)
         document = document_for_text(document, history, script.unobserved_stages)
         lines += ["", *incidents_text(document, is_brief=is_tour)]
     if script.audit_text:

@@ -85,10 +85,10 @@ The command `help CODE` explains the `word` or the `subcode` of a finding, and `
 
 INCIDENTS_END: Final = """\
 The exit status is 1 if any incident is still open, or if an alarm is active at the end of a recording. The alarms of a
-running cluster (`active_alarms` in --json) don't affect it. The command also lists periods of repeated lost contact
-(`unstable_periods`), runs of other failed requests (`failure_runs`), and a restart of all nodes (`cluster_restart`).
-Some alarms begin a few seconds after their problem. --markdown omits disagreements that last less than 3 seconds,
-but `impacts` lists every alarm of a recording.
+running cluster (`active_alarms` in --json) don't affect it. In --json, `history.rows` has one row for each failure, and
+`history.complete_since` dates that list. Its sources are `incidents`, every alarm (`impacts`), periods of repeated lost
+contact (`unstable_periods`), runs of other failed requests (`failure_runs`), and a restart of all nodes (`cluster_restart`).
+Some alarms begin a few seconds after their problem. The rows and --markdown omit disagreements of less than 3 seconds.
 """
 
 
@@ -164,7 +164,7 @@ def add_inspection_commands(commands: Commands) -> None:
         help="Key whose partition and owners to show. A Cassandra key is text unless it starts with a type hint, as in (int)42",
     )
     command = commands.add(
-        "incidents", incidents_command, "List node failures and the stages of their recovery"
+        "incidents", incidents_command, "List past trouble, and the stages of each recovery"
     )
     help_text = f"{ADDRESS_HELP}. It can also be FILE.rec, a recording of any system"
     add_optional_address(command, help_text, _parse_address_or_recording)
@@ -469,27 +469,26 @@ def incidents_command(args: argparse.Namespace) -> ExitStatus:
     if isinstance(args.address, Path):
         history, damage = _read_recorded_history(args.address)
         report = incidents.recorded_incidents_document(history, damage)
-        notes = incidents.missing_history_lines(report)
     elif "://" in args.address:
         message = UNSUPPORTED_SYSTEM_MESSAGE.format(args.address.partition("://")[0])
         step = "Run `record ADDRESS FILE.rec`, and then `incidents FILE.rec`."
         raise CommandError(f"{message} {step}", EXIT_USAGE)
     else:
         failures, now = query_failure_history(args.address)
-        history = incidents.history_of_running_nodes(failures, now)
+        present = cluster_view(args.address)
+        history = incidents.history_of_running_nodes(failures, now, present)
         report = incidents.build_incidents_document(failures, now, history)
-        notes = ["Only a recording shows the impact.", *incidents.missing_history_lines(report)]
     if args.markdown:
         from masterless.cli.text.incident_report import incident_report
 
-        print_result(incident_report(history, notes))
+        print_result(incident_report(history, incidents.missing_history_lines(report)))
     elif args.json:
         print_result(to_json(report))
     else:
         titles = traits_of(history.view.nodes).stage_titles
         print_result(incidents.incidents_text(incidents.document_for_text(report, history), titles))
-    is_open = report.open or any(not impact.ended for impact in report.impacts)
-    return EXIT_FAILURE if is_open else EXIT_OK
+    ends_in_alarm = isinstance(args.address, Path) and not all(e.ended for e in report.impacts)
+    return EXIT_FAILURE if report.open or ends_in_alarm else EXIT_OK
 
 
 def _read_recorded_history(path: Path) -> tuple[RecordedHistory, str]:

@@ -20,17 +20,16 @@ from msgspec import Struct
 from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.observe.health.order import RANKS
 from cluster.observe.polling.grouping import group_pairs
-from cluster.observe.recording.cluster_restart import ClusterRestart
-from cluster.observe.recording.failed_requests import FailureRun
-from cluster.observe.recording.history import (
+from cluster.observe.recording.alarm_log import (
     Impact,
-    RecordedHistory,
     joined_periods,
     merged_impacts,
     notable_impacts,
-    observed_stages,
 )
+from cluster.observe.recording.cluster_restart import ClusterRestart
+from cluster.observe.recording.history import RecordedHistory, observed_stages
 from cluster.observe.recording.stage_moments import walked_stages
+from cluster.observe.recording.trouble_rows import GAP_US, trouble_list
 from cluster.observe.recording.unstable_periods import UnstablePeriod, effects_text
 from cluster.observe.state.incident_accounts import NOT_MEASURED, account_of
 from cluster.observe.state.nodes.node_states import node_states
@@ -38,6 +37,7 @@ from cluster.observe.state.system import engine_info, traits_of
 from cluster.observe.view.episodes.model import episode_id_of
 from cluster.observe.view.format import counted, duration, joined, log_source_label, with_verb
 from cluster.observe.view.model import EventLine
+from cluster.observe.view.trouble import TroubleRow
 from cluster.observe.wording.finding_text import uncapitalize
 from cluster.observe.wording.incident_summary import (
     fault_label,
@@ -53,8 +53,6 @@ from masterless.cli.text.pictures import WIDTH, stage_as_text, text_scene
 from tui.explain.pictures import stage_picture
 from tui.scene import has_stage_pictures
 
-GAP_US: Final = 3_000_000
-"""Microseconds between two problems that still belong to one incident."""
 ROWS_MAX: Final = 12
 STAGE_ROWS_MAX: Final = 36
 CAUSES_MAX: Final = 5
@@ -64,8 +62,7 @@ _OUTAGE_CODES: Final = ("queries-refused", "too-few-owners", "member-away")
 """The alarms of a node that stalls, which can end before any peer marks the node as failed."""
 _RESTARTS: Final = "restarts"
 _UNKNOWN_IMPACT: Final = (
-    "Unknown. The nodes don't store their alarms, so this report can't show whether data was "
-    "at risk. Any failed requests have a section of their own."
+    "Unknown. Not every node retains the snapshots that the health checks need."
 )
 _MARKUP: Final = re.compile(r"[\\`*\[\]<>|~&$]|\b_+|_+\b")
 _CREDENTIALS: Final = re.compile(r"(?<=://)[^\s/@:]*:\S*@|(?<=\S)\?[\w-]+=\S*")
@@ -102,15 +99,16 @@ def incident_report(history: RecordedHistory, notes: Sequence[str]) -> list[str]
             worst = min(alike, key=partial(_worst_episode_first, history.end_us))
             lines += _summary(history, kind, alike)
             omitted += [each for each in alike if each is not worst and not each.is_open]
-    sections = [(each.began, _section(history, each)) for each in episodes if each not in omitted]
+    rows = trouble_list(history).rows
+    sections = [(e.began, _section(history, e, rows)) for e in episodes if e not in omitted]
     if restart := history.cluster_restart:
         sections.insert(0, (restart.first_started_at, _restart_section(restart)))
     for period in history.unstable_periods:
         effects = effects_text(period.failed_requests, len(period.symptoms))
         sections.append((period.began, _period_section(history, period, period.title, effects)))
-    for run in history.failure_runs:
-        effects = effects_text(run.failed_requests, code=_escape(run.code))
-        sections.append((run.began, _period_section(history, run, run.summary, effects)))
+    for run in (row for row in rows if row.kind == "requests"):
+        effects = effects_text(run.failed_requests or 0)
+        sections.append((run.began, _period_section(history, run, run.text, effects)))
     for _, section in sorted(sections, key=lambda each: each[0]):
         lines += section
     return lines if sections else [*lines, "", "No incidents recorded."]
@@ -124,7 +122,7 @@ def _restart_section(restart: ClusterRestart) -> Iterator[str]:
 
 
 def _period_section(
-    history: RecordedHistory, period: UnstablePeriod | FailureRun, title: str, effects: str
+    history: RecordedHistory, period: UnstablePeriod | TroubleRow, title: str, effects: str
 ) -> Iterator[str]:
     end = _date_and_time(period.ended) if period.ended else "not over yet"
     length = duration((period.ended or history.end_us) - period.began)
@@ -245,7 +243,9 @@ def _summary(history: RecordedHistory, kind: str, episodes: Sequence[_Episode]) 
     yield from _table("Occurrences", header, rows, len(rows))
 
 
-def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
+def _section(
+    history: RecordedHistory, episode: _Episode, trouble: Sequence[TroubleRow]
+) -> Iterator[str]:
     (title, periods), problems = _lead(history, episode), _problems(history, episode)
     start, end, length = _period_cells(periods, history.end_us, _date_and_time)
     yield from ("", f"## {_escape(title)}", "")
@@ -253,10 +253,19 @@ def _section(history: RecordedHistory, episode: _Episode) -> Iterator[str]:
     if periods[-1].ended and episode.is_open:
         remaining = (each.impact for problem in problems for each in problem if not each.ended)
         yield f"- **Still open:** {_escape(next(remaining, 'The recovery of the failed nodes'))}."
+    own = [
+        row
+        for row in trouble
+        if row.kind in ("incident", "alarm")
+        and row.began <= episode.ended
+        and not 0 < row.ended < episode.began
+    ]
+    if failed := sum(row.failed_requests or 0 for row in own):
+        yield from ("", effects_text(failed))
 
     shown = sorted(problems[:ROWS_MAX], key=lambda problem: min(each.began for each in problem))
     rows = [_impact_row(history, each) for each in shown + problems[ROWS_MAX:]]
-    if history.has_alarms:
+    if not history.coverage.without_snapshots or episode.began >= history.coverage.complete_since:
         yield from _table("Impact", ("Impact", "Start", "End", "Duration"), rows, ROWS_MAX)
     else:
         yield from ("", "### Impact", "", _UNKNOWN_IMPACT)

@@ -1,29 +1,25 @@
 """Text and JSON output of `incidents`.
 
-Incidents are derived from the nodes' event history (`GET /record`) by the same function that the
-dashboard and the simulator use, and are listed oldest first. The JSON field names are a stable
-interface, but the text may change.
+The list of past trouble is derived from the nodes' history (`GET /record`) or from a recording, by the
+same code as the dashboard's. The JSON field names are a stable interface, but the text may change.
 
 Nodes don't know when a peer was killed or paused, so an incident starts at the last message
 received from that peer. A dashboard that injected the fault shows the exact time instead.
 
 The nodes can't observe why a process stopped, or the timeouts and refused connections of clients. They
 miss a restart that no peer has suspected. A new node that is killed before it has saved a key or its
-member list looks like a node that has lost its disk. Nodes store no alarms, so only a recording shows
-the impact of a failure.
+member list looks like a node that has lost its disk.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
-from functools import partial
+from collections.abc import Collection, Sequence
 from typing import Literal
 
-from msgspec import Struct
+from msgspec import Struct, convert
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.log import INCIDENTS_MAX, log_before_history, update_incident_log
 from cluster.analysis.incidents.model import (
     Incident,
     IncidentStage,
@@ -32,35 +28,27 @@ from cluster.analysis.incidents.model import (
     StageName,
     one_incident_per_node,
 )
-from cluster.config import SECOND
 from cluster.facts.envelope import FactId
 from cluster.facts.node import SnapshotTaken
 from cluster.observe.fold.fold import fold
-from cluster.observe.fold.outcomes import reported_as_missing, with_missing_data
-from cluster.observe.health.findings import assess_health, discard_findings
+from cluster.observe.health.findings import discard_findings
 from cluster.observe.health.secrets import find_secret_mismatch
 from cluster.observe.health.statements import sorted_nodes
-from cluster.observe.recording.cluster_restart import ClusterRestart, find_cluster_restart
+from cluster.observe.recording.alarm_log import Impact
+from cluster.observe.recording.cluster_restart import ClusterRestart
 from cluster.observe.recording.failed_requests import FailureRun
-from cluster.observe.recording.history import (
-    Impact,
-    RecordedHistory,
-    dropped_incidents,
-    merged_impacts,
-    notable_impacts,
-    observed_stages,
-    timeline_events,
-)
-from cluster.observe.recording.unstable_periods import PeriodCollector, effects_text
-from cluster.observe.sources.history import history_start, with_former_masters
-from cluster.observe.sources.own_clusters import with_launcher
+from cluster.observe.recording.history import RecordedHistory, observed_stages
+from cluster.observe.recording.trouble_rows import trouble_list
+from cluster.observe.sources.history import history_start
+from cluster.observe.sources.history_reader import HistoryReader
 from cluster.observe.state.incident_accounts import NOT_MEASURED, IncidentAccount, account_of
 from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.episodes.model import EpisodeId, episode_id_of
-from cluster.observe.view.format import counted, duration, joined, with_verb
+from cluster.observe.view.format import counted, duration, joined
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.trouble import TroubleKind, TroubleList
 from cluster.observe.wording.incident_summary import (
     format_stage_item_count,
     has_partial_figures,
@@ -70,9 +58,9 @@ from cluster.observe.wording.incident_summary import (
 from cluster.observe.wording.layout import format_table, format_time
 from cluster.observe.wording.older_failures import absent_without_incident, older_failure_texts
 from cluster.observe.wording.stage_text import DeclaredTitles, describe_stage_blocker, stage_title
+from cluster.observe.wording.trouble_list import coverage_texts
 from cluster.values.members import NodeId
-from cluster.values.snapshot import RECENT_US
-from masterless.cli.cluster_queries import FailureHistory
+from masterless.cli.cluster_queries import FailureHistory, ViewAndTime
 from masterless.cli.text.incident_report import REPEATS_MIN, displayed_stages
 
 State = Literal["pending", "open", "done", "overtaken", "skipped"]
@@ -190,6 +178,28 @@ class UnstablePeriodDocument(Struct, frozen=True):
     failed_requests: int
 
 
+class RowDocument(Struct, frozen=True):
+    """One failure of any kind. `TroubleRow` describes the fields."""
+
+    kind: TroubleKind
+    began: int
+    ended: int
+    text: str
+    nodes: tuple[NodeId, ...]
+    failed_requests: int | None
+    began_earlier: bool
+
+
+class HistoryDocument(Struct, frozen=True):
+    """All past trouble. `TroubleList` describes the fields."""
+
+    rows: list[RowDocument] = []
+    complete_since: int = 0
+    shorter_memories: dict[NodeId, int] = {}
+    without_snapshots: tuple[NodeId, ...] = ()
+    is_external: bool = False
+
+
 class IncidentsDocument(Struct, frozen=True):
     """The output of `incidents --json`."""
 
@@ -207,7 +217,7 @@ class IncidentsDocument(Struct, frozen=True):
     unknown.
     """
     impacts: list[Impact] = []
-    """The alarms of a recording, oldest first."""
+    """Every alarm, oldest first."""
     damage: str = ""
     """A description of the part of a recording that couldn't be read."""
     history_begins_at: int = 0
@@ -232,37 +242,22 @@ class IncidentsDocument(Struct, frozen=True):
     """The restart of all nodes, if the restarted nodes outnumber the absent members that haven't
     been forgotten. A later restart removes the entry, and a rolling restart normally has none.
     """
+    history: HistoryDocument | None = None
+    """The list that combines the entries above. None for the summary of a demo's script."""
 
 
-def _incidents_of(history: FailureHistory, collector: PeriodCollector) -> list[Incident]:
-    """Return all incidents of a history, including those for which a log has no room."""
-    log, oldest = log_before_history(history.facts), list[Incident]()
-    for fact in history.facts:
-        updated = update_incident_log(log, fact)
-        if len(updated.incidents) == INCIDENTS_MAX and updated.incidents is not log.incidents:
-            oldest += dropped_incidents(log.incidents, updated.incidents)
-        log = with_missing_data(log, updated, partial(reported_as_missing, updated.lives))
-        collector.add([fact], log.lives, fact.at)
-    return [*oldest, *log.incidents]
+def history_of_running_nodes(
+    history: FailureHistory, now: int, present: ViewAndTime | None = None
+) -> RecordedHistory:
+    """Analyze the nodes' history. `present` is a later view of `status`, which has the last word."""
+    reader = HistoryReader(history.facts)
+    if present is not None:
+        reader.check_present(*present)
+    return reader.history(now)
 
 
-def history_of_running_nodes(history: FailureHistory, now: int) -> RecordedHistory:
-    """Convert the nodes' event history, which contains no alarms."""
-    empty = ClusterView(casebook=log_before_history(history.facts))
-    view = with_former_masters(fold(empty, history.facts), history.facts)
-    collector = PeriodCollector()
-    incidents = _incidents_of(history, collector)
-    periods = collector.periods(with_launcher(view), now, incidents)
-    return RecordedHistory(
-        view,
-        now,
-        incidents,
-        events=timeline_events(view),
-        has_alarms=False,
-        unstable_periods=periods,
-        failure_runs=collector.failures.runs(now, [each.instability for each in periods]),
-        cluster_restart=find_cluster_restart(history.facts),
-    )
+def _history_document(history: RecordedHistory) -> HistoryDocument:
+    return convert(trouble_list(history), HistoryDocument, from_attributes=True)
 
 
 def recorded_incidents_document(history: RecordedHistory, damage: str) -> IncidentsDocument:
@@ -289,6 +284,7 @@ def recorded_incidents_document(history: RecordedHistory, damage: str) -> Incide
         active_alarms=[each.impact for each in history.problems if not each.ended],
         unstable_periods=_period_documents(history),
         failure_runs=history.failure_runs,
+        history=_history_document(history),
     )
 
 
@@ -298,11 +294,10 @@ def build_incidents_document(
     """Build the document for `incidents --json` from the nodes' event history. `recorded` is the
     result of `history_of_running_nodes`, if the caller has it.
     """
-    view = fold(ClusterView(), [f for f in history.facts if isinstance(f.payload, SnapshotTaken)])
+    latest = {f.node: f for f in history.facts if isinstance(f.payload, SnapshotTaken)}
+    view = fold(ClusterView(), list(latest.values()))
     secret = find_secret_mismatch(view, member_agreement(view, now), now)
     recorded = recorded or history_of_running_nodes(history, now)
-    # The last reports can be seconds old, because the command has waited for silent nodes.
-    health = assess_health(recorded.view, recorded.view.at)
     incidents = _listed_accounts(recorded)
     documents: list[IncidentDocument] = []
     for incident in incidents:
@@ -317,14 +312,16 @@ def build_incidents_document(
         forgotten=history.forgotten,
         incidents=documents,
         cause=f"{secret.summary}." if secret is not None else "",
+        impacts=recorded.impacts,
         history_begins_at=history_start(history.facts),
         older_failures=absent_without_incident(view, now, incidents),
         loss=" ".join(f"{finding.impact}." for finding in discard_findings(view, now)),
-        active_alarms=[each.impact for each in health.problems],
+        active_alarms=[each.impact for each in recorded.problems if not each.ended],
         unstable_periods=_period_documents(recorded),
         failure_runs=recorded.failure_runs,
         remembered_since={name: _remembered_since(history, name) for name in history.reporting},
         cluster_restart=recorded.cluster_restart,
+        history=_history_document(recorded),
     )
 
 
@@ -424,7 +421,7 @@ def document_for_text(
     history: RecordedHistory,
     unobserved: Collection[tuple[EpisodeId, StageName]] = (),
 ) -> IncidentsDocument:
-    """Return the document with the stages and the problems that the dashboard shows. The JSON output
+    """Return the document with the stages that the dashboard shows. The JSON output
     has the same `stages` for every architecture, because scripts look them up by name.
 
     The `unobserved` stages get no duration.
@@ -440,83 +437,47 @@ def document_for_text(
             stages.append(_stage_document(shown, history.end_us))
         documents.append(replace(each, open=not incident.ended, stages=stages))
     still_open = sum(each.open for each in documents)
-    return replace(document, open=still_open, incidents=documents, impacts=history.problems)
+    return replace(document, open=still_open, incidents=documents)
 
 
 def incidents_text(
     document: IncidentsDocument, stage_titles: DeclaredTitles = (), *, is_brief: bool = False
 ) -> list[str]:
-    """Format each incident with its stages, oldest first, followed by warnings about missing
-    history. `stage_titles` has the system's own names for stages. A brief table has the stages in
-    the dashboard's order, without milestones and witnesses.
+    """Format each incident with its stages, then the list of all trouble, and then the limits of that
+    list. `stage_titles` has the system's own names for stages. A brief table has the stages in the
+    dashboard's order, without milestones and witnesses.
     """
     lines = [document.cause, ""] if document.cause else []
     listed = [i for i in document.incidents if not i.sides or i.subject == i.sides[-1][0]]
-    entries: list[tuple[int, list[str]]] = []
-    if restart := document.cluster_restart:
-        caveats = [f"  {caveat}" for caveat in restart.caveats]
-        entries.append((restart.first_started_at, [_restart_heading(restart), *caveats]))
-    for index, period in enumerate(document.unstable_periods):
-        effects = effects_text(period.failed_requests, sum(i.part_of == index for i in listed))
-        entries.append((period.began, [_period_heading(period, document.at), f"  {effects}"]))
-    for run in document.failure_runs:
-        effects = effects_text(run.failed_requests, code=run.code)
-        entries.append((run.began, [_run_heading(run, document.at), f"  {effects}"]))
     listed = [each for each in listed if each.part_of is None]
-    for incident in listed:
-        rows = _timeline_rows(incident, stage_titles, is_brief=is_brief)
-        entries.append((incident.began, [incident.summary, *rows]))
     lines += _summary_lines(listed)
-    for began, (heading, *details) in sorted(entries, key=lambda entry: entry[0]):
-        lines += [f"{format_time(began)}  {heading}", *details, ""]
-    if impacts := notable_impacts(document.impacts):
-        cells = [
-            [format_time(i.began), format_time(i.ended) if i.ended else "still open", i.impact]
-            for i in merged_impacts(impacts)
-        ]
-        lines += [*format_table([["from", "until", "impact"], *cells]), ""]
-    lines += _other_entry_totals(document)
-    if not listed:
-        if not entries:
-            lines.append("No node failures recorded." if impacts else "No incidents recorded.")
-    elif document.open:
+    for incident in listed:
+        stages = _timeline_rows(incident, stage_titles, is_brief=is_brief)
+        lines += [f"{format_time(incident.began)}  {incident.summary}", *stages, ""]
+    rows = document.history.rows if document.history else []
+    if rows:
+        header = ["from", "until", "failed at nodes", "trouble"]
+        lines += [*format_table([header, *map(_row_cells, rows)]), ""]
+    if document.open and listed:
         still_open = sum(incident.open for incident in listed)
         lines.append(f"{still_open} of {counted(len(listed), 'incident')} still open.")
-    else:
+    elif listed:
         lines.append(f"{counted(len(listed), 'incident')} recorded, none still open.")
+    elif not rows:
+        lines.append("No incidents recorded.")
     label = "Active alarm" if document.history_begins_at else "Alarm at the end of the recording"
     lines += [f"{label}: {impact}." for impact in dict.fromkeys(document.active_alarms)]
     return lines + missing_history_lines(document)
 
 
-def _other_entry_totals(document: IncidentsDocument) -> Iterator[str]:
-    """Count the entries that aren't incidents."""
-    if restart := document.cluster_restart:
-        yield f"1 restart of all {'reachable nodes' if restart.absent else 'nodes'} recorded."
-    if document.unstable_periods:
-        yield f"{counted(len(document.unstable_periods), 'unstable period')} recorded."
-    if document.failure_runs:
-        yield f"{counted(len(document.failure_runs), 'run')} of failed requests recorded."
+def _row_cells(row: RowDocument) -> list[str]:
+    began = f"{_clock_time(row.began)} or earlier" if row.began_earlier else _clock_time(row.began)
+    failed = "-" if row.failed_requests is None else f"{row.failed_requests:,}"
+    return [began, _clock_time(row.ended) if row.ended else "still open", failed, row.text]
 
 
-def _restart_heading(restart: ClusterRestart) -> str:
-    if restart.last_started_at - restart.first_started_at < SECOND:
-        return restart.summary
-    return f"{restart.summary}, the last one at {format_time(restart.last_started_at)}"
-
-
-def _run_heading(run: FailureRun, now: int) -> str:
-    text = f"{run.summary} for {duration(run.last_failed_at - run.began)}"
-    if not run.ended:
-        return f"{text} so far, most recently {duration(max(0, now - run.last_failed_at))} ago"
-    return f"{text}, until {format_time(run.ended)}"
-
-
-def _period_heading(period: UnstablePeriodDocument, now: int) -> str:
-    length = duration((period.ended or now) - period.began)
-    if not period.ended:
-        return f"{period.summary}, for {length} so far"
-    return f"{period.summary} for {length}, until {format_time(period.ended)}"
+def _clock_time(time_us: int) -> str:
+    return format_time(time_us).partition(".")[0]
 
 
 def _summary_lines(incidents: Sequence[IncidentDocument]) -> list[str]:
@@ -550,8 +511,9 @@ def missing_history_lines(document: IncidentsDocument) -> list[str]:
     if document.older_failures:
         history_us = document.at - document.history_begins_at
         lines.append(older_failure_texts(document.older_failures, history_us)[0])
-    if document.history_begins_at:
-        lines.append(_memory_text(document))
+    if document.history is not None:
+        coverage = convert(replace(document.history, rows=[]), TroubleList, from_attributes=True)
+        lines.append(f"{coverage_texts(coverage, _clock_time)[0]}.")
     listed = [each for each in document.incidents if each.part_of is None]
     if names := sorted_nodes({each.subject for each in listed if each.might_be_split}):
         lines.append(
@@ -560,27 +522,7 @@ def missing_history_lines(document: IncidentsDocument) -> list[str]:
         )
     if document.damage:
         lines.append(f"Incidents might be missing, because {document.damage}.")
-    lines += [
-        f"{name} could not be read, so its event history is not included."
-        for name in document.silent
-    ]
-    lines += [
-        f"{name} has discarded {count:,} older events, so earlier incidents might be missing."
-        for name, count in document.forgotten.items()
-    ]
     return lines
-
-
-def _memory_text(document: IncidentsDocument) -> str:
-    """Say how far back the nodes remember, and name those that remember notably less."""
-    longest_us = document.at - document.history_begins_at
-    text = f"The nodes remember the last {duration(longest_us)}"
-    spans_us = {name: document.at - since for name, since in document.remembered_since.items()}
-    if shorter := sorted_nodes(n for n, us in spans_us.items() if us < longest_us - RECENT_US):
-        shortest = duration(min(spans_us.values()))
-        extent = "only" if len(shorter) == 1 else "as little as"
-        text += f", but {with_verb(shorter, 'remembers', 'remember')} {extent} {shortest}"
-    return f"{text}. A node loses its history when it restarts."
 
 
 def _timeline_rows(

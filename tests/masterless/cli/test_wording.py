@@ -233,7 +233,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         lambda: incidents_text(
             build_incidents_document(FailureHistory([], [N1], [N4], {N1: 1_200}), QUIET)
         ),
-        ["n4 could not be read, so its event history", "n1 has discarded 1,200 older events"],
+        ["The history might be incomplete."],
     ),
     "transfers-none": (lambda: transfers_text([]), ["No node reports a partition transfer"]),
     "plans": (

@@ -48,7 +48,8 @@ def test_node_that_knows_only_former_processes_of_its_peers_is_a_side() -> None:
 
 @pytest.mark.slow
 def test_replicas_are_not_counted_while_the_gained_partitions_are_unknown() -> None:
-    observer = LateObserver(Schedule([*restarts("n2", "n3", "n4"), ("kill", "n5"), 11]))
+    steps = [*restarts("n2", "n3", "n4"), ("kill", "n5"), 11]
+    observer = LateObserver(Schedule(steps, without_snapshots=("n1", "n2", "n3", "n4")))
     facts = observer.failure_history().facts
     last = max(n for n, fact in enumerate(facts) if isinstance(fact.payload, RingChanged))
     view = fold(ClusterView(), facts[: last + 1])

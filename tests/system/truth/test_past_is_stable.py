@@ -194,8 +194,7 @@ def test_overview_gives_the_same_bounds(mark: str, steps: tuple, phrases: tuple)
 
 
 def test_list_has_more_incidents_than_a_log_keeps(monkeypatch) -> None:
-    for module in ("cluster.analysis.incidents.log", "masterless.cli.text.incidents"):
-        monkeypatch.setattr(f"{module}.INCIDENTS_MAX", 2)
+    monkeypatch.setattr("cluster.analysis.incidents.log.INCIDENTS_MAX", 2)
     observer = LateObserver(Schedule(4 * restart("n3"), nodes=3))
     assert len(listed(observer).incidents) == 4
 

@@ -25,7 +25,7 @@ from cluster.observe.sources.live import LiveSource
 from cluster.observe.state.masters import master_role
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.inputs import SnapshotQuery
-from cluster.runtime.feeds import IncidentFacts
+from cluster.runtime.incident_facts import IncidentFacts
 from cluster.runtime.tasks import cancel_and_wait
 from masterless.api.simulation import Simulation
 from masterless.cli.cluster_queries import FailureHistory
@@ -232,8 +232,7 @@ def test_the_history_ends_where_the_stream_begins() -> None:
     history, snapshots, *_ = attach_after("none")
     own = [fact for fact in history if fact.node == "n1"]
     start = replace(snapshots[0], seq=own[9].seq)
-    marker = replace(own[0], payload=FactsLost(100))
-    assert prepend_history([marker, *history], [start, own[10]]) == [*own[:10], start, own[10]]
+    assert prepend_history(history, [start, own[10]]) == [*own[:10], start, own[10]]
 
 
 @pytest.mark.slow

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from cluster.facts.node import SnapshotTaken
 from cluster.observe.polling.poll import Poll, PolledNode, PolledState
 from cluster.observe.recording.history import read_history
 from cluster.observe.recording.reader import Recording
@@ -165,9 +166,10 @@ def test_plain_text_uses_the_stage_names_of_the_system(capsys) -> None:
 
 
 @pytest.mark.slow
-def test_impact_is_unknown_without_a_recording() -> None:
+def test_impact_is_unknown_without_retained_snapshots() -> None:
     with Recording(TESTS / "cluster/observe/recording/killed-n3.rec") as recording:
         facts = [f for n in range(len(recording.starts)) for f in recording.read_chunk(n).facts]
+    facts = [each for each in facts if not isinstance(each.payload, SnapshotTaken)]
     failures = FailureHistory(facts=facts, reporting=[], silent=[], forgotten={})
     lines = incident_report(history_of_running_nodes(failures, facts[-1].at), [])
     assert lines[lines.index("### Impact") + 2].startswith("Unknown")

@@ -87,7 +87,8 @@ def test_unreachable_nodes_and_dropped_facts_are_reported() -> None:
     facts = [f for f in paused_story() if f.node == n1]
     report = build_incidents_document(FailureHistory(facts, [n1], [n4], {n1: 1_200}), QUIET)
     assert (report.silent, report.forgotten) == ([n4], {n1: 1_200})
-    assert any({"n1", "1,200"} <= set(line.split()) for line in incidents_text(report))
+    assert report.history.shorter_memories[n4] == 0
+    assert "n4 could not be read" in incidents_text(report)[-1]
 
 
 @pytest.mark.slow
@@ -111,6 +112,7 @@ def test_json_has_the_documented_keys() -> None:
         "failure_runs",
         "remembered_since",
         "cluster_restart",
+        "history",
     } == set(report)
     promised = {"subject", "epoch", "fault", "open", "summary", "began", "ended", "took_us"}
     assert promised <= set(report["incidents"][0])

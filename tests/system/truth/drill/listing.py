@@ -33,10 +33,10 @@ class Recorded(FactTimeline):
 
 
 def listing(cluster: LateObserver) -> tuple[incidents.IncidentsDocument, list[str], list[str]]:
-    """Return the JSON of `incidents`, and the headings of its text and of its Markdown."""
+    """Return the JSON of `incidents`, the rows of its text, and the headings of its Markdown."""
     failures = cluster.failure_history()
     history = incidents.history_of_running_nodes(failures, cluster.now)
-    document = incidents.build_incidents_document(failures, cluster.now)
+    document = incidents.build_incidents_document(failures, cluster.now, history)
     text = incidents.incidents_text(incidents.document_for_text(document, history))
     sections = [line for line in incident_report(history, []) if line.startswith("## ")]
-    return document, [line for line in text if line[2:3] == ":"], sections
+    return document, [line for line in text if line[2:3] == ":" and line[8] == " "], sections

@@ -5,7 +5,6 @@ from __future__ import annotations
 from random import Random
 
 import pytest
-from msgspec.structs import replace
 
 from cluster.analysis.node_clocks import clock_skew_or_zero_us, to_local_time
 from cluster.config import DEMO, LAN, MS, SECOND
@@ -98,7 +97,8 @@ def test_a_restart_of_all_nodes_has_an_entry(architecture, verb, gap_s) -> None:
     assert restart.nodes == ("n1", "n2", "n3")
     assert restart.first_started_at == pytest.approx(cluster.started_at["n2"], abs=50 * MS)
     assert restart.last_started_at == pytest.approx(cluster.started_at["n1"], abs=50 * MS)
-    assert restart.summary in headings[0]
+    (row,) = headings
+    assert restart.summary in row
     assert restart.summary in sections[0]
     assert not document.open
 
@@ -108,13 +108,11 @@ def test_the_entry_says_what_is_lost_and_has_no_duration() -> None:
     cluster.stop()
     cluster.start("n1", "n2", "n3")
     cluster.simulation.run(5)
-    heading, *lines = incidents.incidents_text(listing(cluster)[0])
-    assert heading.endswith("  All nodes restarted")
-    assert lines[:3] == [
-        "  The earlier history is lost, so the nodes don't know when or why they stopped.",
-        "",
-        "1 restart of all nodes recorded.",
-    ]
+    (row,) = listing(cluster)[1]
+    assert " or earlier  " in row
+    assert row.endswith(
+        "All nodes restarted. The earlier history is lost, so the nodes don't know when or why they stopped"
+    )
 
 
 def test_swapped_addresses_have_an_entry_and_are_no_crash_loop() -> None:
@@ -263,12 +261,14 @@ def test_the_entry_does_not_claim_that_a_node_behind_a_split_stopped() -> None:
     cluster.do("split", "n3")
     cluster.stop("n1", "n2")
     cluster.start("n1", "n2")
-    restart = cluster.entry("n3")
-    document = replace(listing(cluster)[0], cluster_restart=restart)
-    text = "\n".join(incidents.incidents_text(document))
-    assert "  All reachable nodes restarted\n" in text
-    assert "  n3 has not responded since, and might have stopped or be cut off.\n" in text
-    assert "1 restart of all reachable nodes recorded." in text
+    cluster.simulation.run(3)
+    failures = cluster.failure_history()
+    failures = failures._replace(facts=[each for each in failures.facts if each.node != "n3"])
+    text = "\n".join(
+        incidents.incidents_text(incidents.build_incidents_document(failures, cluster.now))
+    )
+    assert "  All reachable nodes restarted. " in text
+    assert " n3 has not responded since, and might have stopped or be cut off\n" in text
     cluster.do("heal")
     cluster.simulation.run(40)
     assert cluster.entry() is None

@@ -4,44 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.config import LAN, SECOND
-from cluster.protocol.effects import Response
-from cluster.protocol.messages import PutRequest, WriteResponse
+from cluster.config import SECOND
 from masterless.cli.text import incidents
-from tests.system.truth.drill.cluster import DrillCluster
 from tests.system.truth.drill.listing import Recorded, listing
-from tests.system.truth.runs.late_observer import Schedule
+from tests.system.truth.drill.written_cluster import WrittenCluster
 
 pytestmark = pytest.mark.slow
-
-
-class WrittenCluster(DrillCluster):
-    """A cluster with the ledger of its clients."""
-
-    def __init__(self, architecture: str = "masterless", nodes: int = 3) -> None:
-        super().__init__(Schedule((), nodes, architecture, config=LAN))
-        self.failures: list[tuple[int, str]] = []
-
-    def write(self, count: int, *names: str, quorum: int = 0) -> None:
-        for number in range(count):
-            name = names[number % len(names)]
-
-            def on_response(response: Response | None, name: str = name) -> None:
-                if not (isinstance(response, WriteResponse) and response.outcome == "ok"):
-                    self.failures.append((self.now, name))
-
-            request = PutRequest(b"k%d" % self.now, b"x", "text/plain", {}, quorum)
-            self.world.ask(name, request, on_response)
-            self.simulation.run(0.3)
-        self.simulation.run(3)
-
-    def fail_writes(self, count: int, *names: str) -> None:
-        """Cause an outage in which no probe is missed."""
-        for name in self.running:
-            self.world.host(name).disk.full = True
-        self.write(count, *names)
-        for name in self.running:
-            self.world.host(name).disk.full = False
 
 
 @pytest.mark.parametrize("architecture", ["masterless", "failover", "majority"])
@@ -126,8 +94,11 @@ def test_the_output_says_how_far_back_each_node_remembers() -> None:
     cluster.simulation.run(20)
     document = listing(cluster)[0]
     assert document.remembered_since["n2"] == pytest.approx(restarted_at, abs=SECOND / 10)
-    assert "last 1 min 2" in (text := " ".join(incidents.incidents_text(document)))
-    assert "but n2 remembers only 20." in text
+    assert document.history.complete_since == pytest.approx(
+        restarted_at - 63 * SECOND, abs=9 * SECOND
+    )
+    assert document.history.shorter_memories == {"n2": document.remembered_since["n2"]}
+    assert ", but n2 remembers only since " in incidents.incidents_text(document)[-1]
 
 
 def test_the_report_counts_restarts_that_overlap() -> None:

@@ -7,19 +7,22 @@ the result of probing the other nodes. Nothing reports the faults themselves.
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.config import DEMO, SECOND, ArchitectureName, Config
 from cluster.facts.envelope import Fact
-from cluster.facts.node import MessageReceived, MessageSent, SnapshotTaken
+from cluster.facts.node import MessageReceived, MessageSent, PulseReported, SnapshotTaken
 from cluster.facts.observer import WindowTried
 from cluster.observe.fold.fold import fold
 from cluster.observe.sources.history import first_view
 from cluster.observe.view.model import OBSERVER, ClusterView
 from cluster.protocol.inputs import SnapshotQuery
-from cluster.runtime.feeds import IncidentFacts
 from cluster.runtime.http_api.http_client import HANGS
+from cluster.runtime.incident_facts import IncidentFacts
 from cluster.values.members import MemberState, NodeId
 from masterless.api.simulation import Simulation
 from masterless.cli.cluster_queries import FailureHistory
@@ -36,9 +39,11 @@ class Schedule(NamedTuple):
     nodes: int = 5
     architecture: ArchitectureName = "masterless"
     facts_max: int = WHOLE_HISTORY
-    """Number of events that each node retains."""
+    """Number of reports that each node retains."""
     seed: int = 1
     config: Config = DEMO
+    without_snapshots: tuple[str, ...] = ()
+    """The nodes that retain no snapshots, like those of the previous release."""
 
 
 class SplitSide(NamedTuple):
@@ -52,7 +57,10 @@ class LateObserver:
 
     def __init__(self, schedule: Schedule) -> None:
         self._facts: list[Fact] = []
-        self._facts_max = schedule.facts_max
+        self._without_snapshots = schedule.without_snapshots
+        self._retained = defaultdict[tuple[NodeId, int], IncidentFacts](
+            lambda: IncidentFacts(schedule.facts_max)
+        )
         self.simulation = Simulation(
             schedule.nodes,
             seed=schedule.seed,
@@ -71,6 +79,17 @@ class LateObserver:
     def _record(self, fact: Fact) -> None:
         if not isinstance(fact.payload, MessageSent | MessageReceived | SnapshotTaken):
             self._facts.append(fact)
+            self._retain(fact)
+
+    def _retain(self, fact: Fact) -> None:
+        """Do what a real node's driver does. A query would change the course of the simulation."""
+        retained = self._retained[fact.node, fact.epoch]
+        retained.append(fact)
+        is_due = isinstance(fact.payload, PulseReported) and retained.needs_snapshot
+        if is_due and fact.node not in self._without_snapshots and hasattr(self, "world"):
+            node = self.world.host(fact.node).node
+            if node is not None:
+                retained.append(replace(fact, payload=node._report.snapshot()))
 
     def play(self, steps: Sequence[Step]) -> None:
         for step in steps:
@@ -151,11 +170,7 @@ class LateObserver:
         return snapshots
 
     def _history(self, snapshots: list[Fact]) -> list[Fact]:
-        records = {(each.node, each.epoch): IncidentFacts(self._facts_max) for each in snapshots}
-        for fact in self._facts:
-            if (fact.node, fact.epoch) in records:
-                records[fact.node, fact.epoch].append(fact)
-        return [fact for record in records.values() for fact in record.read()]
+        return [fact for each in snapshots for fact in self._retained[each.node, each.epoch].read()]
 
     def _probes(self) -> list[Fact]:
         probes = [WindowTried(name, HANGS) for name in sorted(self.paused)]

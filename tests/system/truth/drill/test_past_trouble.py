@@ -1,0 +1,159 @@
+"""Compares the list of past trouble with the faults, with a recording and with `status`."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import LAN, SECOND
+from cluster.facts.node import HintStored
+from cluster.observe.health.findings import assess_health
+from cluster.observe.recording.trouble_rows import trouble_list
+from cluster.observe.view.trouble import TroubleList
+from cluster.observe.wording.trouble_list import coverage_texts
+from cluster.runtime.http_api.http_client import HANGS
+from masterless.cli.text.incidents import build_incidents_document, history_of_running_nodes
+from tests.system.truth.drill.listing import Recorded
+from tests.system.truth.drill.written_cluster import WrittenCluster
+from tests.system.truth.runs.late_observer import LateObserver, Schedule
+
+pytestmark = pytest.mark.slow
+ARCHITECTURES = ["masterless", "failover", "majority"]
+
+
+def past_trouble(cluster: LateObserver) -> TroubleList:
+    return trouble_list(history_of_running_nodes(cluster.failure_history(), cluster.now))
+
+
+def fill_disk(cluster: WrittenCluster, name: str) -> None:
+    cluster.world.host(name).disk.full = True
+    cluster.write(15, "n1")
+    cluster.world.host(name).disk.full = False
+    cluster.write(3, "n1")
+    cluster.simulation.run(15)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("architecture", ARCHITECTURES)
+def test_each_failure_is_one_row_as_in_a_recording(architecture) -> None:
+    cluster = WrittenCluster(architecture, nodes=4)
+    cluster.simulation.run(10)
+    recording = Recorded(cluster)
+    cluster.simulation.run(3)
+    starts = [cluster.now]
+    fill_disk(cluster, "n3")
+    starts.append(cluster.now)
+    cluster.play([("pause", "n4"), 15, ("resume", "n4"), 70])
+    starts.append(cluster.now)
+    cluster.fail_writes(20, "n1")
+    cluster.simulation.run(20)
+    rows, recorded = past_trouble(cluster).rows, trouble_list(recording.stop()).rows
+    assert [row.kind for row in rows] == ["alarm", "incident", "alarm"]
+    assert [row.nodes for row in rows[:2]] == [("n3",), ("n4",)]
+    assert [row.failed_requests for row in rows] == [0, 0, len(cluster.failures)]
+    for row, other, began in zip(rows, recorded, starts, strict=True):
+        assert (row.kind, row.failed_requests) == (other.kind, other.failed_requests)
+        assert row.began == pytest.approx(began, abs=4 * SECOND)
+        assert (row.began, row.ended) == pytest.approx((other.began, other.ended), abs=2 * SECOND)
+
+
+@pytest.mark.long
+def test_a_node_that_stays_down_hides_no_later_failure() -> None:
+    cluster = WrittenCluster(nodes=4)
+    cluster.play([10, ("kill", "n4"), 40])
+    fill_disk(cluster, "n3")
+    cluster.simulation.run(30)
+    cluster.fail_writes(10, "n1")
+    down, disk, outage = past_trouble(cluster).rows
+    assert (down.incident.subject, down.ended, down.failed_requests) == ("n4", 0, 0)
+    assert (disk.nodes, disk.failed_requests) == (("n3",), 0)
+    assert outage.failed_requests == len(cluster.failures) == 10
+
+
+@pytest.mark.long
+def test_writes_during_an_outage_do_not_shorten_the_history() -> None:
+    steps = [30, ("pause", "n3"), 12, ("resume", "n3"), 25, ("kill", "n4"), 10]
+    cluster = LateObserver(Schedule(steps, nodes=4, facts_max=70, config=LAN))
+    for _ in range(25):
+        for number in range(40):
+            cluster.simulation.client("n1").put(f"{cluster.now} {number}", b"x")
+        cluster.simulation.run(0.5)
+    assert sum(isinstance(each.payload, HintStored) for each in cluster._facts) > 4 * 70
+    trouble = past_trouble(cluster)
+    assert trouble.complete_since == pytest.approx(cluster.now - 70 * SECOND, abs=2 * SECOND)
+    assert [row.nodes for row in trouble.rows] == [("n3",), ("n4",)]
+    assert trouble.shorter_memories == {"n4": 0}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("architecture", ARCHITECTURES)
+@pytest.mark.parametrize("facts_max", [100_000, 20])
+def test_a_start_and_a_truncated_history_are_no_trouble(architecture, facts_max) -> None:
+    cluster = WrittenCluster(architecture, facts_max=facts_max)
+    cluster.simulation.run(30)
+    trouble = past_trouble(cluster)
+    assert trouble == TroubleList(complete_since=trouble.complete_since)
+    assert 0 < trouble.complete_since < cluster.now - 18 * SECOND
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("architecture", ARCHITECTURES)
+def test_the_alarms_of_a_staggered_start_have_no_row(architecture) -> None:
+    cluster = WrittenCluster(architecture)
+    for name in cluster.running:
+        cluster.do("kill", name)
+    for name in ("n1", "n2", "n3"):
+        cluster.do("start", name)
+        cluster.write(40, *cluster.running)
+    history = history_of_running_nodes(cluster.failure_history(), cluster.now)
+    assert history.impacts
+    assert not history.problems
+    assert [row.kind for row in trouble_list(history).rows] == ["restart"]
+
+
+def test_a_node_without_snapshots_is_named_and_causes_no_false_alarm() -> None:
+    cluster = WrittenCluster(facts_max=20, without_snapshots=("n2",))
+    cluster.simulation.run(30)
+    trouble = past_trouble(cluster)
+    assert (trouble.rows, trouble.without_snapshots) == ((), ("n2",))
+    assert trouble.complete_since == pytest.approx(cluster.now, abs=SECOND)
+
+
+def test_the_active_alarms_are_those_of_status() -> None:
+    cluster = WrittenCluster(nodes=4)
+    cluster.play([10, ("kill", "n4"), 12])
+    failures, status = cluster.failure_history(), cluster.status()
+    hanging = replace(status.nodes["n2"], window_fails=HANGS, connected=False)
+    status = replace(status, nodes={**status.nodes, "n2": hanging})
+    history = history_of_running_nodes(failures, cluster.now, (status, cluster.now))
+    document = build_incidents_document(failures, cluster.now, history)
+    expected = {each.impact for each in assess_health(status, cluster.now).problems}
+    assert set(document.active_alarms) == expected
+    assert [(row.nodes, row.began_earlier) for row in document.history.rows] == [
+        (("n4",), False),
+        (("n2",), True),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("trouble", "text"),
+    [
+        (TroubleList(is_reading=True), "The history is still being read"),
+        (TroubleList(), "The history might be incomplete"),
+        (TroubleList(complete_since=1), "Complete since 1"),
+        (
+            TroubleList(complete_since=1, is_external=True),
+            "Complete since 1, because this system retains no history",
+        ),
+        (
+            TroubleList(complete_since=1, shorter_memories={"n1": 2, "n2": 0}),
+            "Complete since 1, but n1 remembers only since 2, and n2 could not be read",
+        ),
+        (
+            TroubleList(complete_since=1, without_snapshots=("n1",)),
+            "Complete since 1, but earlier alarms are unknown, because n1 retains no snapshots",
+        ),
+    ],
+)
+def test_wording_of_the_limits(trouble, text) -> None:
+    assert coverage_texts(trouble, str)[0] == text
