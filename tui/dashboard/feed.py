@@ -16,6 +16,7 @@ from cluster.observe.recording.timeline import FactTimeline
 from cluster.observe.state.observed import time_to_display
 from cluster.observe.view.model import ClusterView, Simulated
 from cluster.observe.view.names import Action
+from cluster.observe.view.trouble import TroubleList
 from cluster.runtime import clock
 
 ViewClock = Callable[[ClusterView], int]
@@ -96,6 +97,8 @@ class FactFeed:
         self.simulation = simulation
         self.ended = False
         """Whether the source has delivered its last fact."""
+        self.trouble: TroubleList | None = None
+        """The cluster's past trouble, or None if this dashboard keeps no history."""
         self._now = now
 
     def live_time(self) -> TimeUs:

@@ -20,6 +20,7 @@ from cluster.facts.node import FactsLost, MasterChosen, SnapshotTaken, WritesDis
 from cluster.observe.fold.fold import fold
 from cluster.observe.sources.live import FactSink, LiveSource, with_access
 from cluster.observe.sources.own_clusters import with_launcher
+from cluster.observe.sources.trouble_feed import SourceWithTrouble, TroubleSink
 from cluster.observe.view.model import ClusterView
 from cluster.values.members import NodeId
 
@@ -28,9 +29,15 @@ _FACTS_PER_BATCH: Final = 1_000
 
 
 class SourceWithHistory:
-    def __init__(self, live: LiveSource, on_first_view: Callable[[ClusterView], None]) -> None:
+    def __init__(
+        self,
+        live: LiveSource,
+        on_first_view: Callable[[ClusterView], None],
+        on_trouble: TroubleSink,
+    ) -> None:
         self._live = live
         self._on_first_view = on_first_view
+        self._on_trouble = on_trouble
 
     async def run(self, sink: FactSink) -> None:
         """Report the first view, and then pass each later fact to `sink` until cancelled."""
@@ -39,9 +46,14 @@ class SourceWithHistory:
             # The streams open first, so that no fact falls between the history and the streams.
             live.start()
             history = await live.fetch_history()
-            view = with_launcher(await first_view(history, live.drain()))
+            streamed = live.drain()
+            view = with_launcher(await first_view(history, streamed))
             self._on_first_view(with_access(view, is_forwarded=live.is_forwarded))
-            await live.run(sink)
+            source = SourceWithTrouble(
+                live.run, self._on_trouble, prepend_history(history, streamed)
+            )
+            del history, streamed  # An hour of history takes tens of megabytes.
+            await source.run(sink)
         finally:
             await live.close()
 

@@ -68,7 +68,11 @@ class HistoryReader:
 
     def add(self, facts: Sequence[Fact], now: int) -> None:
         """Take the facts that have arrived since the previous call."""
+        if 0 < self._log.alarms.checked_at < now - STRIDE * STEP_US:  # The observer was suspended.
+            self._read_past(sorted(facts, key=lambda fact: (fact.hlc, fact.node, fact.seq)))
+            facts = ()
         self._view = fold(self._view, facts)
+        now = max(now, self._view.at)
         self._log.add(facts, self._view, now)
         if self._view.nodes:
             self._log.check(self._view, now)

@@ -6,7 +6,7 @@ Times are microseconds since the Unix epoch.
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 from msgspec import Struct
 
@@ -55,3 +55,6 @@ class TroubleList(Struct, frozen=True, kw_only=True):
     """Whether the cluster is an external system, which retains no history."""
     is_reading: bool = False
     """Whether the past is still being analyzed, so that rows are missing."""
+
+
+READING: Final = TroubleList(is_reading=True)

@@ -63,4 +63,6 @@ def earlier_incident_lines(view: ClusterView, now: int) -> list[str]:
             outcome = summary(incident, now, states)
             text = f"{incident.subject} went down and {fault_label(incident)}: {outcome}"
         lines.append(f"{label} {format_time(incident.began)}: {text}.")
-    return lines or ["The history of the responding nodes has no incident."]
+    return lines or [
+        "The responding nodes remember no node failure. `incidents` lists all trouble."
+    ]

@@ -24,6 +24,7 @@ from cluster.observe.sources.history import SourceWithHistory, first_view, prepe
 from cluster.observe.sources.live import LiveSource
 from cluster.observe.state.masters import master_role
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.trouble import TroubleList
 from cluster.protocol.inputs import SnapshotQuery
 from cluster.runtime.incident_facts import IncidentFacts
 from cluster.runtime.tasks import cancel_and_wait
@@ -273,6 +274,7 @@ async def test_the_source_loads_a_real_failure_and_continues_without_a_gap() -> 
 
     views: list[ClusterView] = []
     later: list[Fact] = []
+    lists: list[TroubleList] = []
     with await asyncio.to_thread(LocalCluster, 3) as cluster:
         address = cluster.address("n1")
         await asyncio.to_thread(cluster.kill, "n3")
@@ -280,15 +282,16 @@ async def test_the_source_loads_a_real_failure_and_continues_without_a_gap() -> 
             expected = []
             while not expected or not expected[-1][1]:
                 expected = await asyncio.to_thread(recorded_detection, address)
-            source = SourceWithHistory(LiveSource([address]), views.append)
+            source = SourceWithHistory(LiveSource([address]), views.append, lists.append)
             running = asyncio.create_task(source.run(later.append))
             try:
-                while not any(fact.node == "n2" for fact in later):  # noqa: ASYNC110
+                while not (lists and any(fact.node == "n2" for fact in later)):  # noqa: ASYNC110
                     await asyncio.sleep(0.05)
             finally:
                 await cancel_and_wait(running)
     (view,) = views
     assert detection_of_n3(view.incidents) == expected
+    assert [row.incident.began for row in lists[0].rows] == [view.incidents[0].began]
     assert next(fact.seq for fact in later if fact.node == "n2") == view.heads["n2"][1] + 1
 
 
