@@ -15,6 +15,8 @@ from tui.screens.glossary.figures import (
 _OVERVIEW: Final[tuple[ScreenName, ...]] = ("overview",)
 _COLUMNS: Final[tuple[ScreenName, ...]] = ("overview", "recovery")
 _TABLE: Final[tuple[ScreenName, ...]] = ("overview", "members")
+_DISK_HEADINGS: Final = tuple(f"data{' ' * gap}free" for gap in range(2, 10))
+"""Two neighbouring headings, because "data" alone also names a family of messages."""
 
 ENTRIES: Final = (
     E(("Membership",),
@@ -68,6 +70,18 @@ ENTRIES: Final = (
       "A large simulation reports figures only for a sample of its nodes.", screens=_TABLE),
     E(("more nodes", "more node"), "The nodes that don't fit here. The Members tab lists them.",
       screens=_TABLE),
+    E(("address",), "The address at which clients and the dashboard reach the node.", screens=_OVERVIEW),
+    E(("version",), "The version of the node's software.", screens=_OVERVIEW),
+    E(("uptime",), "The time since the node's process started.", screens=_OVERVIEW),
+    E(("restarts",), "The number of the node's earlier starts with its data directory.", screens=_OVERVIEW),
+    E(_DISK_HEADINGS, "The size of the node's data file, and the free space on its disk.", screens=_OVERVIEW),
+    E(("no TCP", "no UDP", "small MTU", ": unstable", ": cut"),
+      "A link between running nodes that loses traffic, in the direction of the arrow.", screens=_OVERVIEW),
+    E(("History", " trouble", " from", " until", " lasted", " ongoing"),
+      "Past and present trouble, newest first. A click opens a row's stages or its moment, and H lists all rows.",
+      screens=_OVERVIEW),
+    E(("failed at nodes",), "The valid requests that the nodes failed in that time. Requests to a stopped node aren't counted.",
+      screens=_OVERVIEW),
     E(("What to do",), "The steps that apply now, in order. Press A for every problem and step."),
     E(("Diagnosis",),
       "Each problem that makes the status command exit with 1, with its cause and, after an arrow, the next step."),

@@ -34,6 +34,7 @@ _TITLE_WIDTH: Final = len("╭ H History ")
 _STATUS_MARGIN: Final = 5
 _HEADINGS_FROM_ROWS: Final = 3
 _ALL_COLUMNS_FROM: Final = 96
+_COUNTS_FROM: Final = 70
 _DAY_US: Final = 24 * 3600 * 1_000_000
 _INDENT: Final = "    "
 
@@ -70,10 +71,10 @@ def position_of(key: RowKey, keys: Sequence[RowKey]) -> int:
     return distances.index(min(distances)) if keys else 0
 
 
-def format_moment(scene: Scene, time_us: int) -> str:
-    """Format a clock time. A time on another day than the displayed one also gets its date."""
+def format_moment(scene: Scene, time_us: int, *, today: int = 0) -> str:
+    """Format a clock time, with its date if the day isn't that of `today` or of the scene."""
     clock, local_us = format_clock(scene, time_us, 0), time_us + scene.zone_us
-    if local_us // _DAY_US == (scene.now + scene.zone_us) // _DAY_US:
+    if local_us // _DAY_US == ((today or scene.now) + scene.zone_us) // _DAY_US:
         return clock
     day = datetime.fromtimestamp(local_us // 1_000_000, UTC)
     return f"{day:%b} {day.day} {clock}"
@@ -84,7 +85,9 @@ def _start_text(scene: Scene, row: TroubleRow) -> str:
 
 
 def _end_cell(scene: Scene, row: TroubleRow) -> StyledSpan:
-    return (format_clock(scene, row.ended, 0), "") if row.ended else ("ongoing", "bad")
+    if not row.ended:
+        return "ongoing", "bad"
+    return format_moment(scene, row.ended, today=row.began), ""
 
 
 def _length_text(
@@ -135,31 +138,39 @@ def paint_history_panel(frame: Frame, scene: Scene, box: Box) -> None:
         _paint_rows(frame, scene, inner, rows, has_headings=has_headings)
 
 
-def _columns(scene: Scene, rows: Sequence[TroubleRow], width: int) -> list[Column]:
-    starts = Column("from", [(_start_text(scene, row), "") for row in rows])
-    if width < _ALL_COLUMNS_FROM:
-        ends = [
+def _columns(
+    scene: Scene, rows: Sequence[TroubleRow], width: int, *, has_headings: bool
+) -> list[Column]:
+    """Return the columns before the text. A narrow panel has the duration in place of the end, and
+    counts failed requests only if there are any.
+    """
+    columns = [Column("from", [(_start_text(scene, row), "") for row in rows])]
+    if width >= _ALL_COLUMNS_FROM:
+        columns.append(Column("until", [_end_cell(scene, row) for row in rows]))
+        lengths = [(_length_text(scene, row), "muted") for row in rows]
+        has_counts = any(row.failed_requests is not None for row in rows)
+    else:
+        lengths = [
             (_length_text(scene, row, age), "muted") if row.ended else _end_cell(scene, row)
             for row in rows
         ]
-        return [starts, Column("lasted", ends, right=True)]
-    columns = [
-        starts,
-        Column("until", [_end_cell(scene, row) for row in rows]),
-        Column("lasted", [(_length_text(scene, row), "muted") for row in rows], right=True),
-    ]
-    if any(row.failed_requests is not None for row in rows):
+        has_counts = width >= _COUNTS_FROM and any(row.failed_requests for row in rows)
+    columns.append(Column("lasted", lengths, right=True))
+    if has_counts and has_headings:
         columns.append(Column("failed at nodes", list(map(_failures_cell, rows)), right=True))
+    elif has_counts:
+        texts = (f"{row.failed_requests:,} failed" if row.failed_requests else "" for row in rows)
+        columns.append(Column("", [(text, "bad") for text in texts], right=True))
     return columns
 
 
 def _paint_rows(
     frame: Frame, scene: Scene, box: Box, rows: dict[RowKey, TroubleRow], *, has_headings: bool
 ) -> None:
-    columns = _columns(scene, list(rows.values()), box.width)
-    if not has_headings:
-        columns = [_with_unit(column) for column in columns]
+    columns = _columns(scene, list(rows.values()), box.width, has_headings=has_headings)
     x = paint_table(frame, box, columns, shrink_first_column=False, has_headings=has_headings)
+    if has_headings:
+        frame.text(x, box.y, "trouble", "muted")
     labels = short_node_labels(scene)
     for y, (key, row) in enumerate(rows.items(), box.y + has_headings):
         texts = [text for text in (row.text, row.short) if text]
@@ -167,14 +178,6 @@ def _paint_rows(
         text = first_fitting(texts, box.right - x) or fit_sentence(texts[-1], box.right - x)
         frame.text(x, y, text, "muted" if row.began > scene.now else "")
         frame.add_hitbox(box.x, y, box.width, 1, key.target)
-
-
-def _with_unit(column: Column) -> Column:
-    """Return a column for a table without headings, in which a count must name its noun."""
-    if column.heading != "failed at nodes":
-        return column._replace(heading="")
-    cells = [(f"{text} failed" if role == "bad" else "", role) for text, role in column.cells]
-    return Column("", cells, right=True)
 
 
 # --- the sheet ------------------------------------------------------------------------------------
@@ -241,7 +244,7 @@ def _entry_lines(
     scene: Scene, row: TroubleRow, width: int, *, is_selected: bool
 ) -> list[StyledText]:
     mark = SETS[scene.glyphs].here if is_selected else " "
-    end = f" to {format_moment(scene, row.ended)}" if row.ended else ""
+    end = f" to {format_moment(scene, row.ended, today=row.began)}" if row.ended else ""
     role = "accent" if is_selected else "title"
     heading: StyledText = [(f"{mark} {_start_text(scene, row)}{end}", role)]
     details: list[StyledSpan] = [] if row.ended else [_end_cell(scene, row)]

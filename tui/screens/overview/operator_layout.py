@@ -47,15 +47,13 @@ from tui.screens.overview.ring_panel import paint_owners_panel
 from tui.screens.recovery.panel import next_step_lines, paint_recovery_panel
 from tui.screens.ring.band_panel import paint_band_panel
 
-OPERATOR_MIN: Final = Box(0, 0, 80, 20)
-"""The size of the body that this layout needs."""
 _BELOW_TABLE_ROWS: Final = 12
 _LOWER_ROWS: Final = 10
 """Rows from which History and Recovery get the whole width."""
 _HISTORY_ROWS_MIN: Final = 4
 _HISTORY_BESIDE_ADVICE_ROWS: Final = 5
 _PICTURE_ROWS_MAX: Final = 24
-_RING_WIDTH_MIN: Final = 24
+_RING_MIN: Final = Box(0, 0, 24, 10)
 _DIAGRAM_WIDTH_MIN: Final = 30
 _LABEL_WIDTH_MIN: Final = 5
 
@@ -84,7 +82,11 @@ def arrange_for_operator(scene: Scene, body: Box) -> list[PlacedPanel]:
     is_low = spare < 0
     picture_rows = min(main.rows + spare // 2, _PICTURE_ROWS_MAX)
     pictures, lower = body.split_top(body.height if is_low else picture_rows)
-    if (paint_ring := _ring_painter(scene, has_key=has_cards)) is not None:
+    paint_ring = _ring_painter(scene, has_key=has_cards)
+    fits_ring = (
+        body.width >= _RING_MIN.width + COLUMNS_MIN.width and body.height >= _RING_MIN.height
+    )
+    if paint_ring is not None and fits_ring:
         ring, pictures = pictures.split_left(_ring_width(scene, pictures))
         panels.append((paint_ring, ring))
         diameter = min(ring.width, 2 * ring.height)
@@ -99,9 +101,10 @@ def arrange_for_operator(scene: Scene, body: Box) -> list[PlacedPanel]:
 def _table_rows(scene: Scene, body: Box) -> int:
     """Return the height of the table. A table that can't list all nodes leaves more to the pictures."""
     wanted = operator_table_height(scene)
-    if wanted <= min(body.height - _BELOW_TABLE_ROWS, body.height // 2):
+    height = body.height + scene.verdict_rows - 1  # A long verdict doesn't hide a node.
+    if wanted <= min(height - _BELOW_TABLE_ROWS, height // 2):
         return wanted
-    return body.height * 2 // 5
+    return min(wanted, height * 2 // 5)
 
 
 def _main_panel(scene: Scene) -> _MainPanel:
@@ -131,7 +134,7 @@ def _ring_width(scene: Scene, area: Box) -> int:
     """A cell is twice as high as wide, so a round ring needs two columns per row."""
     if engine_info(scene.view) is not None:
         return max(_DIAGRAM_WIDTH_MIN, area.width * 2 // 5)
-    return max(_RING_WIDTH_MIN, min(2 * area.height + 2, area.width // 4))
+    return max(_RING_MIN.width, min(2 * area.height + 2, area.width // 4))
 
 
 def _step_lines(scene: Scene, width: int) -> list[str]:

@@ -3,8 +3,8 @@
     node  state    address         version  uptime  restarts    data     free  hints  ops/s
     n2    ● alive  10.0.0.2:7502   0.17.0      41s         3  6.8 MB  76.5 GB      0  ▂▃▂ 12
 
-A narrow panel omits the less important columns. A low panel lists the nodes with a problem, and the
-neighbours of the selected node.
+A narrow panel omits the less important columns. A low panel lists the nodes with a problem, those of
+the latest trouble, and the neighbours of the selected node.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def operator_table_height(scene: Scene) -> int:
 
 
 def paint_operator_table(frame: Frame, scene: Scene, box: Box) -> None:
-    members = summarize_members(scene, max(LABEL_WIDTH, box.width // 5))
+    members = summarize_members(scene, max(LABEL_WIDTH, box.width // 4))
     names = [node.name for node in filtered_nodes(scene)]
     listed = _listed_names(members, names, box.height - _FRAME_ROWS)
     status, role = membership_status(scene)
@@ -85,7 +85,10 @@ def _listed_names(members: MemberRows, names: list[NodeId], rows: int) -> list[N
         return names
     unhealthy = [name for name in names if not members.states[name].healthy]
     unhealthy.sort(key=lambda name: members.states[name].word == "left")
-    first = unhealthy[: rows - 1]
+    trouble = members.scene.trouble
+    latest = trouble.rows[-1].nodes if trouble is not None and trouble.rows else ()
+    notable = dict.fromkeys((*unhealthy, *(name for name in latest if name in names)))
+    first = list(notable)[: rows - 1]
     others = [name for name in names if name not in first]
     listed = {*first, *names_around_selection(others, members.scene.selected, rows - len(first))}
     return [name for name in names if name in listed]

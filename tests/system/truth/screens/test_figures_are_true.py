@@ -17,6 +17,7 @@ from cluster.node.report import NodeStatusReporter
 from cluster.protocol.messages import PutRequest
 from cluster.sim.clients import quiz
 from cluster.sim.simulator import START
+from cluster.version import VERSION
 from tests.system.truth.judges.figure_checks import (
     FigureJudge,
     Painted,
@@ -26,6 +27,7 @@ from tests.system.truth.judges.figure_checks import (
 )
 from tests.system.truth.judges.figure_ledger import CLIENTS, CountedCluster
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
+from tests.tui.screens.overview.inspected import node_table, with_history
 from tests.tui.screens.overview.simulated import InspectedCluster
 from tui.explain.followed import retained_traces
 from tui.scene import Scene, StageSelection
@@ -342,6 +344,42 @@ def test_inspected_overview_has_each_nodes_failures_and_latency(size: tuple[int,
     for name, ms in latencies.items():
         low, high = judge.true_range(Painted("overview", name, "ops p99", ms))
         assert low <= ms <= high
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.parametrize("architecture", ["masterless", "majority"])
+def test_every_cell_of_the_operators_table_is_true(architecture: str) -> None:
+    cluster = cluster_of(inspected, architecture)
+    cluster.run("kill n2", 1, "start n2", 1, "kill n2", 1, "start n2")
+    started_at = {"n2": cluster.now}
+    hosts = cluster.session.simulation.world.hosts
+    scene = with_history(cluster.run(3).scene)
+    judge = FigureJudge(cluster.ledger, scene)
+    for name, row in node_table(paint_screen("overview", scene, 120, 36)).items():
+        for title, quantity in (("ops/s", "ops"), ("p99 ms", "ops p99")):
+            low, high = judge.true_range(Painted("overview", name, quantity, float(row[title])))
+            assert low <= float(row[title]) <= high, (name, title)
+
+    scene = with_history(cluster.run("split n4", 4).scene)
+    table = node_table(paint_screen("overview", scene, 120, 36))
+    assert table.keys() == hosts.keys()
+    assert int(table["n4"]["failed/10s"]) > 0
+    for name, row in table.items():
+        host, began = hosts[name], started_at.get(name, START)
+        assert (row["address"], row["version"]) == (host.http_address, VERSION)
+        assert int(row["restarts"]) == host.boots - 1
+        uptime_s = (cluster.now - began) / SECOND
+        assert uptime_s - 2 < int(row["uptime"].removesuffix("s")) <= uptime_s
+        reported_at = cluster.ledger.reported[name][-1][1]
+        since = max(began, reported_at - 10 * SECOND)
+        assert int(row["failed/10s"]) == len(cluster.ledger.durations(name, "failed", since, reported_at))  # fmt: skip
+        if architecture == "masterless":
+            low, high = hint_range(cluster, name, cluster.now)
+            assert low <= int(row["hints"]) <= high
+    # The Members tab has the other figures too, and `test_numbers_are_judged.py` judges them there.
+    judged = {"address", "version", "restarts", "uptime", "failed/10s", "hints", "ops/s", "p99 ms"}
+    assert table["n1"].keys() - judged <= {"node", "state", "master", "keys", "replicas"}
 
 
 @pytest.mark.slow
