@@ -120,14 +120,14 @@ def paint_history_panel(frame: Frame, scene: Scene, box: Box) -> None:
     subtitle = f"{count} of {len(trouble.rows):,}" if len(trouble.rows) > count else ""
     coverage = coverage_texts(trouble, partial(format_moment, scene))
     room = box.width - _TITLE_WIDTH - _STATUS_MARGIN - len(subtitle) - 2
-    is_partial = trouble.is_reading or trouble.shorter_memories or not trouble.complete_since
+    has_gaps = trouble.shorter_memories or trouble.without_snapshots or not trouble.complete_since
     inner = paint_panel(
         frame,
         box,
         "H History" if scene.takes_keys else "History",
         subtitle=subtitle,
         status=[first_fitting(coverage, room) or coverage[-1]],
-        status_role="warn" if is_partial else "muted",
+        status_role="warn" if has_gaps or trouble.is_reading else "muted",
     )
     if scene.takes_keys:
         frame.text(box.x + 2, box.y, "H", "accent", bold=True)
