@@ -94,7 +94,7 @@ def test_every_output_reports_the_discarded_writes(waited_s, facts_max) -> None:
     ("fault", "actions"),
     [
         ("split", ["stop the clients", "kv list", "TCP and UDP", "real address", "--secret-file"]),
-        ("pause", ["kill -9", "restart it", "check the host", "kill -CONT"]),
+        ("pause", ["kill -9", "check the host", "kill -CONT"]),
     ],
 )
 def test_each_action_for_an_absent_master_is_one_step(fault, actions) -> None:
@@ -114,7 +114,7 @@ def test_only_the_restart_with_old_disks_has_the_warning() -> None:
     report = with_applicable_advice(build_status(view, now), view, now)
     (loss,) = (reason for reason in report.reasons if reason.subcode == "replicas-lost")
     assert ["discards" in step for step in loss.steps] == ["restart" in step for step in loss.steps]
-    steps = (*loss.steps, *report.advice)
+    steps = report.advice
     (stop,) = (step for step in steps if "stop all nodes" in step)
     assert stop.lower().startswith("if ")
     assert "restart" not in stop
