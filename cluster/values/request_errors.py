@@ -23,6 +23,8 @@ class ErrorRule(NamedTuple):
     error_class: ErrorClass
     codes: tuple[str, ...]
     remedy: str = ""
+    follows_absence: bool = False
+    """Whether an absent node explains the errors, so that its return is their remedy."""
 
 
 _UNKNOWN: Final = ErrorRule("failure", (), "read the node's log and the response's detail")
@@ -57,11 +59,11 @@ ERROR_RULES: Final = (
         "version not supported",
     ), "correct the client's request as the response's detail describes"),
     ErrorRule("failure", ("no quorum", "quorum not reached", "too many hints", "unreachable"),
-              "check the processes, disks and network of the replicas"),
+              "check the processes, disks and network of the replicas", follows_absence=True),
     ErrorRule("failure", ("not known",),
-              "start or reconnect any absent node, and resolve any reported loss of data"),
+              "resolve any reported loss of data or absence of a node", follows_absence=True),
     ErrorRule("failure", ("no answer", "no master", "not the master"),
-              "check that the master runs, and that the other nodes can reach it"),
+              "check that the master runs, and that the other nodes can reach it", follows_absence=True),
     ErrorRule("failure", ("overload", "too many flows", "too many listeners", "too many observers",
                           "too many rooms", "too many topics"),
               "reduce the clients' connections and load, or spread them over more nodes"),
@@ -91,6 +93,10 @@ def error_class(code: str, *, is_new_room: bool = False) -> ErrorClass:
     if is_new_room and code == "unknown behaviour":
         return "invalid"
     return RULES_BY_CODE.get(code, _UNKNOWN).error_class
+
+
+def follows_absence(code: str) -> bool:
+    return RULES_BY_CODE.get(code, _UNKNOWN).follows_absence
 
 
 def error_remedy(code: str) -> str:

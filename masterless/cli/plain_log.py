@@ -6,19 +6,17 @@ import math
 from collections.abc import Callable
 from typing import Final
 
-from cluster.observe.health.advice_step import AdviceStep
-from cluster.observe.health.findings import assess_health, cluster_state
-from cluster.observe.health.next_steps import full_finding_text
+from cluster.observe.health.advice import printed_advice
+from cluster.observe.health.findings import cluster_state
 from cluster.observe.health.verdict import verdict
 from cluster.observe.sources.live import now_us
-from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import capitalized, log_source_label
+from cluster.observe.view.format import log_source_label
 from cluster.observe.view.model import ClusterView, EventLine
 from cluster.observe.wording.layout import format_time
 from cluster.runtime.background_writer import BackgroundWriter
 from cluster.runtime.node_log import BoundedLogFile
 from cluster.values.members import NodeId
-from masterless.cli.text.status import NUMBERS, printed_advice
+from masterless.cli.text.status import NUMBERS
 from tui.explain.lasting import lasting_advice
 from tui.scene import Scene
 
@@ -117,28 +115,13 @@ class AdviceLog:
         self._previous: set[tuple[str, frozenset[NodeId]]] = set()
 
     def print_changes(self, view: ClusterView, now: int) -> None:
-        steps = [*_steps_of_alarms(view, now), *printed_advice(lasting_advice(Scene(view, now)))]
+        steps = printed_advice(view, now, lasting_advice(Scene(view, now)))
         current = {(NUMBERS.sub("N", step.text), frozenset(step.nodes)) for step in steps}
         if not current <= self._previous:
             for step in steps:
                 for action in step.actions:
                     self._print_note(action)
         self._previous = current
-
-
-def _steps_of_alarms(view: ClusterView, now: int) -> list[AdviceStep]:
-    """Return the alarms of a masterless cluster that have their own step, as `status` prints them."""
-    if engine_info(view) is not None:
-        return []
-    alarms = (each for each in assess_health(view, now).alarms if each.cause and each.next_step)
-    steps: list[AdviceStep] = []
-    for alarm in alarms:
-        parts = [f"{full_finding_text(view, alarm)}."]
-        if len(alarm.steps) > 1:
-            parts = [f"{full_finding_text(view, alarm.with_steps(()))}."]
-            parts += [f"{capitalized(step)}." for step in alarm.steps]
-        steps.append(AdviceStep.of_parts(parts, (), "", alarm.nodes))
-    return steps
 
 
 def _end_of_start(view: ClusterView, now: int) -> float:

@@ -13,11 +13,11 @@ from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.state.assessment import Assessment, assess
 from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.state.nodes.diagnoses import Diagnosis, diagnose_nodes
-from cluster.observe.state.nodes.liveness import are_stopped
+from cluster.observe.state.nodes.liveness import are_running, are_stopped
 from cluster.observe.state.nodes.node_states import NOT_READY, injected_cause, state_predicate
 from cluster.observe.state.system import engine_info, unready_nodes
 from cluster.observe.view.format import joined
-from cluster.observe.view.model import ClusterView
+from cluster.observe.view.model import ClusterView, NodeView
 from cluster.values.members import STOPPED, MemberState, NodeId
 
 _UNPROVEN: Final[dict[Diagnosis, tuple[str, str]]] = {
@@ -59,6 +59,35 @@ def down_or_unreachable(view: ClusterView, now: int, names: Iterable[NodeId]) ->
         return STOPPED
     is_down = engine_info(view) is not None or are_stopped(view, names, now)
     return "down" if is_down else "unreachable"
+
+
+def start_or_reconnect(view: ClusterView, now: int, names: Iterable[NodeId]) -> str:
+    """Return the verb that brings absent nodes back, as far as their processes are known."""
+    names = list(names)
+    if are_running(view, names, now):
+        return "reconnect"
+    return "start" if are_stopped(view, names, now) else "start or reconnect"
+
+
+def address_takers(assessment: Assessment) -> dict[NodeId, NodeId]:
+    """Return each absent node whose address a running member now uses, with that member. An HTTP
+    address can be a loopback address, so it is compared only within one host.
+    """
+    takers: dict[NodeId, NodeId] = {}
+    for name in assessment.down:
+        absent = assessment.view.nodes[name]
+        for other in assessment.view.nodes.values():
+            is_alive = assessment.membership.majority_state(other.name) is MemberState.ALIVE
+            is_running = is_alive or other.name in assessment.membership.observers
+            if other is not absent and is_running and _share_address(absent, other):
+                takers[name] = other.name
+    return takers
+
+
+def _share_address(node: NodeView, other: NodeView) -> bool:
+    if not node.gossip or node.gossip.rpartition(":")[0] != other.gossip.rpartition(":")[0]:
+        return False
+    return node.gossip == other.gossip or (bool(node.window) and node.window == other.window)
 
 
 def absence_predicate(

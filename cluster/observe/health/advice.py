@@ -8,11 +8,12 @@ only on request, because most frames don't show them.
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-from cluster.observe.health.advice_step import AdviceStep, Case
+from cluster.observe.health.advice_step import AdviceStep, Case, applicable_steps, step_sentence
 from cluster.observe.health.findings import Entry, assess_health
-from cluster.observe.health.order import RANKS, RULES, rank_of
+from cluster.observe.health.order import RANKS, RULES, rank_of, rule_for
 from cluster.observe.health.rule import Advice
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.system import engine_info
@@ -61,7 +62,42 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     return sorted(steps, key=_urgency)
 
 
+def printed_advice(
+    view: ClusterView, now: int, steps: Sequence[AdviceStep], headline: str = ""
+) -> list[AdviceStep]:
+    """Combine `steps` with the alarms' own steps, for an output that has one list of actions.
+
+    Each action appears once. `steps` are omitted if they would begin with a last resort.
+    """
+    combined = [*_steps_of_alarms(view, now, headline), *(steps if applicable_steps(steps) else ())]
+    distinct: list[AdviceStep] = []
+    seen: set[str] = set()
+    for step in sorted(combined, key=_urgency):
+        if actions := tuple(action for action in step.actions if action not in seen):
+            distinct.append(step._replace(text=" ".join(actions), parts=actions))
+            seen.update(actions)
+    return distinct
+
+
+def _steps_of_alarms(view: ClusterView, now: int, headline: str) -> Iterator[AdviceStep]:
+    """Yield the steps of each alarm. The first one also states the problem, unless `headline` does."""
+    if engine_info(view) is not None:
+        return
+    for alarm in assess_health(view, now).alarms:
+        if not (alarm.cause and alarm.steps):
+            continue
+        first, *later = (step_sentence(step, view.nodes) for step in alarm.steps)
+        if alarm.cause not in headline:
+            first = f"{alarm.impact}: {alarm.cause}. {first}"
+        yield AdviceStep(first, nodes=alarm.nodes)
+        if later:
+            is_destructive = rule_for(alarm.code, alarm.subcode).has_last_resort
+            yield AdviceStep.of_parts(later, nodes=alarm.nodes, is_destructive=is_destructive)
+
+
 def _urgency(step: AdviceStep) -> int:
+    if step.precedes_warnings:
+        return -1
     if step.at_risk:
         return 0
     return 2 if step.is_destructive or not step.applies_now else 1

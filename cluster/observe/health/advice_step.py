@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from itertools import dropwhile
 from typing import Any, Literal, NamedTuple
 
@@ -12,7 +12,8 @@ from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 
 Action = Literal[
-    "", "restart", "check-host", "check-network", "resume", "open-route", "repair-disk", "undo-drain"
+    "", "restart", "move", "check-host", "check-network", "resume", "open-route", "repair-disk",
+    "undo-drain",
 ]  # fmt: skip
 
 
@@ -33,6 +34,8 @@ class AdviceStep(NamedTuple):
     """The nodes whose clients can lose acknowledged writes, according to the step's warning."""
     is_destructive: bool = False
     """Whether the step gives up data."""
+    precedes_warnings: bool = False
+    """Whether the step is harmless, and has a short form of the warnings that follow it."""
     parts: tuple[str, ...] = ()
     """The actions from which `of_parts` has built `text`. Read them through `actions`."""
 
@@ -87,9 +90,21 @@ class Case(NamedTuple):
         return {name for alarm in self.alarms if alarm.subcode in causes for name in alarm.nodes}
 
     @property
+    def crashing(self) -> set[NodeId]:
+        """The nodes that are in a crash loop."""
+        return {name for alarm in self.alarms if alarm.code == "crash-loop" for name in alarm.nodes}
+
+    @property
     def emptied(self) -> set[NodeId]:
         """The nodes that an alarm says have lost their data."""
         return {name for alarm in self.alarms if alarm.code == "data-lost" for name in alarm.nodes}
+
+
+def step_sentence(step: str, node_names: Container[str]) -> str:
+    """Return a finding's step as a sentence. A node's name or code at its start keeps its case."""
+    word = step.partition(" ")[0].rstrip(",")
+    is_prose = word.isalpha() and word not in node_names
+    return f"{capitalized(step) if is_prose else step}."
 
 
 def own_steps(case: Case) -> Iterator[AdviceStep]:

@@ -41,6 +41,8 @@ class Rule(Struct, frozen=True):
     """The functions that give the steps for a masterless cluster. Each runs once, with all findings
     whose rules name it, even if they are superseded or there are none.
     """
+    has_last_resort: bool = False
+    """Whether the finding's own steps, except for the first one, give up data."""
     advised_as: str = ""
     """The name of the rule whose rank the advice takes. A finding that needs the history names its
     lasting form, so that a dashboard and `status` give their steps in the same order.

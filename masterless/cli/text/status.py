@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from cluster.analysis.percentages import format_percent
 from cluster.observe.details.detail_labels import VERSION_LABEL, display_label
 from cluster.observe.details.node_figures import figure_columns, fitting_columns
-from cluster.observe.health.advice import advice_steps
-from cluster.observe.health.advice_step import AdviceStep, applicable_steps
+from cluster.observe.health.advice import advice_steps, printed_advice
+from cluster.observe.health.advice_step import step_sentence
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.order import rule_for
 from cluster.observe.health.problems.storage.replication import REPLICA_ALARMS
@@ -20,7 +20,7 @@ from cluster.observe.health.restarts import serves_despite_failures
 from cluster.observe.health.verdict import finding_age_text, verdict
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.state.observed import skipped_text
-from cluster.observe.view.format import FindingSpan, StatusLine, capitalized, counted, joined
+from cluster.observe.view.format import FindingSpan, StatusLine, counted, joined
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.text_width import text_width
 from cluster.observe.wording.finding_text import as_listed, describe_finding, uncapitalize
@@ -89,25 +89,13 @@ def step_line(sentences: str) -> str:
 
 
 def finding_step_lines(steps: Iterable[str], node_names: Container[str]) -> list[str]:
-    """Format the steps of a finding, which aren't sentences yet. A step that starts with a node's
-    name or with code keeps its case.
-    """
-    lines: list[str] = []
-    for step in steps:
-        word = step.partition(" ")[0].rstrip(",")
-        is_prose = word.isalpha() and word not in node_names
-        lines.append(step_line(f"{capitalized(step) if is_prose else step}."))
-    return lines
-
-
-def printed_advice(steps: Sequence[AdviceStep]) -> Sequence[AdviceStep]:
-    """Return all steps, or none if the advice would begin with a last resort."""
-    return steps if applicable_steps(steps) else ()
+    """Format the steps of a finding, which aren't sentences yet."""
+    return [step_line(step_sentence(step, node_names)) for step in steps]
 
 
 def with_applicable_advice(report: Status, view: ClusterView, now: int) -> Status:
-    """Prepare a report for `status_text`, whose advice never begins with a last resort."""
-    steps = printed_advice(advice_steps(view, now))
+    """Prepare a report for `status_text`, by replacing its advice with all steps to print."""
+    steps = printed_advice(view, now, advice_steps(view, now), report.verdict)
     return replace(report, advice=[action for step in steps for action in step.actions])
 
 
@@ -115,7 +103,7 @@ def _advice_lines(report: Status, already_printed: str) -> list[str]:
     """Return the lines that follow the verdict: the causes and the steps that it lacks."""
     names = {node.name for node in report.nodes}
     if report.architecture is not None:
-        return _masterless_advice_lines(report, names)
+        return [step_line(step) for step in report.advice]
     printed = already_printed.casefold()
     lines: list[str] = []
     for reason in report.reasons:
@@ -126,21 +114,6 @@ def _advice_lines(report: Status, already_printed: str) -> list[str]:
         if notice.steps and any(part.casefold() not in printed for part in parts):
             lines += _reason_lines(notice, names)
     return lines
-
-
-def _masterless_advice_lines(report: Status, node_names: Container[str]) -> list[str]:
-    """Return each problem that has its own steps, followed by the advice for the whole cluster."""
-    advice = [step_line(step) for step in report.advice]
-    lines: list[str] = []
-    for reason in report.reasons:
-        if not (reason.cause and reason.steps):
-            continue
-        if len(reason.steps) == 1:
-            lines.append(step_line(f"{reason.text}."))
-            continue
-        problem, *steps = _reason_lines(reason, node_names)
-        lines += [step_line(problem), *(step for step in steps if step not in advice)]
-    return [*lines, *advice]
 
 
 def _format_outage_prediction(report: Status) -> list[str]:

@@ -31,7 +31,7 @@ from masterless.cli.commands.kv_list import _failures_to_explain
 from masterless.cli.errors import CommandError
 from masterless.cli.text.flow import PipelineMonitor
 from masterless.cli.text.key_list import key_list_notes
-from masterless.cli.text.status import status_text
+from masterless.cli.text.status import status_text, with_applicable_advice
 from masterless.cli.text.status_report import build_status
 from tests.cluster.observe.sources.polling import wait_for_facts
 from tests.masterless.cli.failing_members import MEMBERS, cluster_with, node_that_stops_accepting
@@ -71,7 +71,8 @@ def kind_at(view: ClusterView, name: str) -> str:
 
 def assert_advice(view: ClusterView, at: int, kind: FailureKind, address: str) -> None:
     """Check that the report has the table's step, and blames the network only without a response."""
-    text = " ".join([*status_text(build_status(view, at)), *operator_advice(view, at)])
+    report = with_applicable_advice(build_status(view, at), view, at)
+    text = " ".join([*status_text(report), *operator_advice(view, at)])
     text = " ".join(text.split()).lower()
     for step in member_steps(kind, "n2", [address]):
         assert ("--tls-cert" if kind == "expired" else step.removesuffix(".").lower()) in text

@@ -26,7 +26,7 @@ from cluster.observe.view.model import NodeView
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.request_counts import sum_by_reason
-from cluster.values.request_errors import RequestService, error_remedy
+from cluster.values.request_errors import RequestService, error_remedy, follows_absence
 from cluster.values.snapshot import RECENT_US
 
 INVALID_REASONS_MAX: Final = 3
@@ -94,8 +94,8 @@ def _notice(code: str, reason: ErrorReason, impact: str, short: str) -> Finding:
 
 def failed_request_advice(case: Case) -> Iterator[AdviceStep]:
     has_wrong_options = any(alarm.subcode == "ring-options-differ" for alarm in case.alarms)
-    if killed_in_demo(case.assessment) or has_wrong_options:
-        return  # In both cases, the restart is also the remedy for failed requests.
+    if killed_in_demo(case.assessment) or has_wrong_options or _is_due_to_absence(case.assessment):
+        return  # In each case, the restart is also the remedy for failed requests.
     for finding in case.findings:
         step = f"{capitalized(finding.next_step)}."
         if not case.alarms:
@@ -104,6 +104,11 @@ def failed_request_advice(case: Case) -> Iterator[AdviceStep]:
         shorter = (f"{finding.short}. {step}",)
         text = f"{finding.impact} with {finding.cause}. {step}"
         yield AdviceStep(text, shorter, repeats_notice=True)
+
+
+def _is_due_to_absence(assessment: Assessment) -> bool:
+    reasons = error_reasons(assessment.live_nodes)[:1] if assessment.down else ()
+    return any(follows_absence(reason.code) for reason in reasons)
 
 
 def invalid_request_advice(case: Case) -> Iterator[AdviceStep]:

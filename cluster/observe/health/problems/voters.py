@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from cluster.config import SECOND
+from cluster.observe.health.absences import start_or_reconnect
 from cluster.observe.health.rule import Rule, family
 from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, drop_none, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
@@ -182,7 +183,7 @@ def blocked_election_finding(assessment: Assessment) -> Finding | None:
     if electorate.voter_count >= electorate.majority_size:
         return None
     if electorate.absent:
-        return _voters_down_alarm(electorate)
+        return _voters_down_alarm(electorate, start_or_reconnect(view, now, electorate.absent))
     lost = sorted_nodes(n for n in electorate.voteless if electorate.reports[n].role != "restored")
     # With all founders running, an election fails only if a majority has no vote and some aren't restored.
     can_elect = len(electorate.voteless) < electorate.majority_size or not lost
@@ -205,7 +206,7 @@ def _unstarted_voters_alarm(names: tuple[NodeId, ...]) -> Finding:
     ).with_steps([f"start {joined(names)}", _IF_STARTED])
 
 
-def _voters_down_alarm(electorate: _Electorate) -> Finding:
+def _voters_down_alarm(electorate: _Electorate, verb: str) -> Finding:
     names, count = electorate.absent, f"{electorate.tally} here"
     return build_alarm(
         "no-master",
@@ -213,9 +214,9 @@ def _voters_down_alarm(electorate: _Electorate) -> Finding:
         names,
         impact="The reachable nodes cannot elect a master",
         cause=f"{count}, and an election needs {electorate.majority_size}",
-        next_step=f"start or reconnect {joined(names)} with the original data",
+        next_step=f"{verb} {joined(names)} with the original data",
         short_text=f"No master is reachable, and {count}",
-        short_step=f"start or reconnect {joined(names, SHORT_NAMES_MAX)}",
+        short_step=f"{verb} {joined(names, SHORT_NAMES_MAX)}",
         must_start=names,
     )
 
@@ -322,6 +323,7 @@ RULES: Final = (
         "or because too few voters have an intact record (`majority`).",
         explains=Symptom.REPLICA_COUNT,
         state="DATA AT RISK",
+        has_last_resort=True,
     ),
     _voter_risk(
         "copies-missing/founder-missing",

@@ -21,7 +21,7 @@ from cluster.protocol.inputs import LeaveCommand, SnapshotQuery
 from cluster.runtime.http_api.routes_monitoring import not_ready_reason
 from cluster.values.members import NodeId
 from cluster.values.snapshot import PathProblem, PathProblemKind, RecentOperations, RoomCode
-from masterless.cli.text.status import status_text
+from masterless.cli.text.status import status_text, with_applicable_advice
 from masterless.cli.text.status_report import build_status
 from tests.cluster.node.masters.three_voters import FIVE, THREE, ThreeVoters
 from tests.cluster.observe.diagnoses import diagnosis, shown
@@ -117,7 +117,7 @@ def test_evidence_raises_an_alarm_that_leads_the_verdict(
     assert len(line.short) <= SHORT_MAX
     assert cluster_state(view, QUIET) in ("DEGRADED", "UNAVAILABLE")
     assert not report.fine
-    printed = "".join(status_text(report))
+    printed = "".join(status_text(with_applicable_advice(report, view, QUIET)))
     assert printed.isprintable()
     for reason in report.reasons:
         assert reason.next_step

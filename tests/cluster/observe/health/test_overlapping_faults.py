@@ -12,8 +12,6 @@ from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.state.data.coverage import nodes_failing_operations
 from cluster.sim.interactive.commands import Setup
 from masterless import Simulation
-from masterless.cli.text.status import status_text
-from masterless.cli.text.status_report import build_status
 from tests.cluster.observe.diagnoses import figures, shown
 from tests.system.truth.runs.scenario_run import ScenarioRun
 from tests.system.truth.runs.scenarios import Scenario
@@ -72,7 +70,7 @@ def test_one_poll_reports_partitions_that_started_empty(
     assert (report.alarms[0].subcode, report.alarms[0].nodes) == (subcode, ("n2",))
     assert report.state == state
     assert len(brief_verdict(status.view, status.at, 60).text) <= 60
-    assert " ".join(status_text(build_status(status.view, status.at))).count("--accept-loss") == 1
+    assert str(status).count("--accept-loss") == 1
 
 
 def test_the_verdict_says_whose_hints_it_counts_while_another_node_has_hints() -> None:

@@ -170,7 +170,7 @@ def test_dead_node_has_one_printed_step_for_each_action(monkeypatch, capsys) -> 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_n5_down", [False, True])
-def test_wiped_nodes_get_a_harmless_step_first(monkeypatch, capsys, is_n5_down: bool) -> None:
+def test_wiped_nodes_get_a_harmless_step_first(is_n5_down: bool) -> None:
     simulation = masterless.Simulation(5)
     for number in range(20):
         simulation.client().put(f"k{number}", "value")
@@ -182,8 +182,8 @@ def test_wiped_nodes_get_a_harmless_step_first(monkeypatch, capsys, is_n5_down: 
         simulation.kill("n5")
         simulation.run(3)
     status = simulation.status()
-    printed, _ = printed_advice(monkeypatch, capsys, status.view, status.at)
-    expected = ["To bring n5"] * is_n5_down + ["Check the mounts"]
+    printed = [line[2:] for line in str(status).splitlines() if line.startswith("- ")]
+    expected = ["Look for the", *["To bring n5"] * is_n5_down, "If you find"]
     reasons = json.loads(status.to_json())["reasons"]
     (loss,) = (reason for reason in reasons if reason["subcode"] == "replicas-lost")
     assert [step.split()[0] for step in loss["steps"]] == ["look", "if", "once", "to"]

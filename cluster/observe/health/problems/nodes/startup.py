@@ -255,6 +255,7 @@ RULES: Final = (
         "info",
         "Some members have not come back after the cluster restarted.",
         explains=Symptom.LOST_CONTACT,
+        replaces=("nodes-agree/node-removed",),
         state="DEGRADED",
         screen="recovery",
         part="cause",

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.analysis.percentages import format_percent
+from cluster.observe.health.absences import start_or_reconnect
 from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.problems.clients import client_effect
 from cluster.observe.health.problems.nodes.absent_nodes import absence_advice, keeper_advice
@@ -23,6 +24,7 @@ from cluster.observe.state.data.losses import (
     permanent_losses,
     write_audit_ran_before_recovery,
 )
+from cluster.observe.state.nodes.liveness import announced_stops
 from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.state.observed import ring_availability, ring_title
 from cluster.observe.state.system import traits_of
@@ -48,6 +50,12 @@ COPYING_US: Final = 5_000_000
 """Microseconds that a node has after its start or a ring change to receive its partitions before an
 alarm is raised.
 """
+
+
+_RESTORE_STEPS: Final = (
+    "if you find that data, stop all nodes",  # A running peer would reject an old disk as outdated.
+    "once all nodes are stopped, restart them with that data, which discards the writes on the new disks",
+)
 
 
 def check_write_audit(assessment: Assessment) -> Iterator[Finding]:
@@ -190,11 +198,7 @@ def check_emptied_nodes(assessment: Assessment) -> Iterator[Finding]:
     """Report the nodes that were seen to lose their data, and that behave as a new cluster."""
     if assessment.has_lost_every_disk:
         impact, cause = "All earlier writes are lost", "the cluster restarted without its data"
-        steps = [
-            "find the original data or a backup",
-            "once you have that data, stop all nodes",
-            "once all nodes are stopped, restart them with that data, which discards newer writes",
-        ]
+        steps = ["find the original data or a backup", *_RESTORE_STEPS]
         yield diagnosed_finding("data-lost", impact, cause, subcode="all-disks").with_steps(steps)
         return
     for side in assessment.sides:
@@ -242,33 +246,35 @@ def check_lost_partitions(assessment: Assessment) -> Iterator[Finding]:
     else:
         subcode, cause = "possible-loss", f"{old_disks} might have had their only copies"
         impact = f"Some writes to {counted(possible, 'partition')} might be lost"
-    steps = _steps_after_loss(assessment, old_disks)
-    yield diagnosed_finding(
-        "data-lost", impact, cause, nodes=names, subcode=subcode, short_step=steps[0]
-    ).with_steps(steps)
+    finding = diagnosed_finding("data-lost", impact, cause, nodes=names, subcode=subcode)
+    yield _with_steps_after_loss(assessment, finding, old_disks)
 
 
-def _steps_after_loss(assessment: Assessment, old_disks: str) -> list[str]:
-    accept = accept_loss_command(assessment)
-    if assessment.architecture == "failover":
-        # A node with an old disk could become master, and discard every write since its failure.
-        return [
-            "start any node that is down",
-            "have the clients repeat their writes from just before the failover",
-            f"to clear this alert, run {accept}",
-        ]
-    return [
-        f"look for {old_disks}",
-        "if you find that data, stop all nodes",  # A running peer would reject an old disk as outdated.
-        "once all nodes are stopped, restart them with that data, which discards the writes on the replacement",
-        f"to give up the earlier writes instead, run {accept}",
+def _with_steps_after_loss(assessment: Assessment, finding: Finding, old_disks: str) -> Finding:
+    if assessment.architecture != "failover":
+        look = f"look for {old_disks}"
+        steps = [f"{look}, starting with the mounts and the --data option", *_RESTORE_STEPS]
+        return replace(finding, short_step=look).with_steps([*steps, _give_up_step(assessment)])
+    # A node with an old disk could become master, and discard every write since its failure.
+    steps = [
+        "have the clients repeat their writes from just before the failover",
+        f"to clear this alert, run {accept_loss_command(assessment)}",
     ]
+    if down := sorted_nodes(assessment.down):
+        verb = start_or_reconnect(assessment.view, assessment.now, down)
+        steps.insert(0, f"{verb} {joined(down)}")
+    return replace(finding, short_step=steps[0]).with_steps(steps)
+
+
+def _give_up_step(assessment: Assessment) -> str:
+    return f"to give up the earlier writes instead, run {accept_loss_command(assessment)}"
 
 
 def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
     """Report the partitions whose earlier data is only on nodes outside the ring. A partition that
     another side of a split still holds is reported with the split.
     """
+    view = assessment.view
     partitions: set[int] = set()
     names: list[NodeId] = []
     for name in sorted_nodes(assessment.stranded):
@@ -295,9 +301,10 @@ def check_stranded_partitions(assessment: Assessment) -> Iterator[Finding]:
         yield finding  # `keeper_advice` has the steps for these nodes.
         return
     steps = [
-        f"start or reconnect {joined(names)} with the original data",
-        f"to give up those writes instead, run {accept_loss_command(assessment)}",
+        f"{start_or_reconnect(view, assessment.now, names)} {joined(names)} with the original data"
     ]
+    if not announced_stops(view).issuperset(names):
+        steps.append(_give_up_step(assessment))
     yield replace(finding, short_step=steps[0]).with_steps(steps)
 
 
@@ -448,11 +455,11 @@ def empty_disk_advice(case: Case) -> Iterator[AdviceStep]:
     assessment, emptied = case.assessment, sorted_nodes(case.emptied)
     if not (emptied and case.allows_usual_repairs and assessment.architecture == "masterless"):
         return
+    if any(each.subcode in ("replicas-lost", "possible-loss", "all-disks") for each in case.alarms):
+        return  # That alarm has the steps.
     yield AdviceStep(
         f"Check the mounts and the --data option of {joined(emptied)} for the old data."
     )
-    if any(alarm.subcode in ("replicas-lost", "possible-loss") for alarm in case.alarms):
-        return  # That alarm has the remaining steps.
     parts = [
         "If the old disks were only unmounted, stop all nodes.",
         "Once all nodes are stopped, mount the old disks.",
@@ -506,6 +513,7 @@ RULES: Final = (
         "Every node that stored data has lost it. Only a dashboard or `--watch` that saw the "
         "earlier data can report this.",
         replaces=("too-few-owners",),
+        has_last_resort=True,
         state="DATA LOSS",
     ),
     Rule(
@@ -526,6 +534,7 @@ RULES: Final = (
         explains=Symptom.REPLICA_COUNT | Symptom.RATES,
         replaces=("data-lost/new-disks",),
         state="DATA LOSS",
+        has_last_resort=True,
         advice=_EMPTY_DISK_ADVICE,
     ),
     Rule(
@@ -583,6 +592,7 @@ RULES: Final = (
         explains=Symptom.REPLICA_COUNT | Symptom.RATES,
         replaces=("data-lost/new-disks",),
         state="DATA AT RISK",
+        has_last_resort=True,
         advice=_EMPTY_DISK_ADVICE,
     ),
     Rule(
@@ -652,6 +662,7 @@ RULES: Final = (
         "and outside the ring.",
         explains=Symptom.REPLICA_COUNT | Symptom.SERVED,
         replaces=("client-effect/reads-incomplete",),
+        has_last_resort=True,
         state="UNAVAILABLE",
         part="effect",
     ),

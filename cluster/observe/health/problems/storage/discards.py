@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from cluster.observe.health.absences import address_takers
 from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.state.assessment import Assessment
@@ -68,9 +69,15 @@ def _several_masters_warning(assessment: Assessment) -> AdviceStep:
     return AdviceStep.of_parts(parts, (" ".join(parts), f"{stop} {read}"), at_risk=losers)
 
 
+def possible_rivals(assessment: Assessment) -> list[NodeId]:
+    """Return the absent members that might be running, unless another member has their address."""
+    taken = address_takers(assessment)
+    return [name for name in assessment.nodes_with(*ABSENT) if name not in taken]
+
+
 def _absent_master_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
     """Warn about the dead members that might be running, with a master of their own."""
-    absent = assessment.nodes_with(*ABSENT)
+    absent = possible_rivals(assessment)
     present = sorted_nodes(name for side in assessment.sides for name in side.nodes)
     if set(absent).isdisjoint(assessment.down) or not present:
         return
@@ -81,24 +88,20 @@ def _absent_master_warnings(assessment: Assessment) -> Iterator[AdviceStep]:
             f"and discard the writes made through {joined(present)}. To keep those writes instead "
             "of its own, stop that node with kill -9."
         )
-        parts = [stop, f"If you stop that node, restart it when it can reach {master}."]
-        shorter = (f"{stop} Restart it when it can reach {master}.",)
-        yield AdviceStep.of_parts(parts, shorter, at_risk=present)
+        yield AdviceStep(f"{stop} Restart it when it can reach {master}.", at_risk=present)
     if others := [name for name in absent if name > master]:
         key_list = _key_list(assessment, others[0])
-        parts = [
+        text = (
             f"If {' or '.join(others)} is only cut off, it can be a second master. Healing the "
             f"network then discards the writes made through {joined(absent)}, so first stop the "
-            "clients there.",
-            "Before you heal such a split, read the keys that you need. On that side, "
-            f"{key_list} lists the keys of {others[0]}.",
-        ]
+            f"clients there, and read the keys that you need. On that side, {key_list} lists them."
+        )
         short = (
             f"A second master might serve {joined(absent)}. Healing the network would discard its "
             "writes, so first read them."
         )
-        shorter = (" ".join(parts), f"{short} {key_list} lists its keys.", short)
-        yield AdviceStep.of_parts(parts, shorter, at_risk=absent)
+        shorter = (text, f"{short} {key_list} lists its keys.", short)
+        yield AdviceStep(text, shorter, at_risk=absent)
 
 
 def _key_list(assessment: Assessment, name: NodeId) -> str:
