@@ -60,6 +60,8 @@ class NodeResponses(Struct):
     started_at: int = 0
     """Start time of the node, in microseconds since the Unix epoch."""
     tick_s: int = 0
+    is_tick_changing: bool = False
+    """Whether `tick_s` is the target of a change that is in progress."""
     ticks: int = 4
     """Number of times per `tick_s` that the node checks its peers for silence
     (`net_tickintensity`).

@@ -81,6 +81,7 @@ def build_node_state(member: ErlangNode, reported_nodes: Set[NodeId]) -> BeamNod
         frozenset(map(NodeId, names)) for names in (state.mnesia_nodes, state.mnesia_schema)
     )
     detection_s = ceil(state.tick_s * (1 + 1 / state.ticks))
+    ticks = TickSettings(state.tick_s, state.ticks, state.is_tick_changing)
     return BeamNodeState(
         listing.nodes,
         listing.connects_all,
@@ -107,7 +108,7 @@ def build_node_state(member: ErlangNode, reported_nodes: Set[NodeId]) -> BeamNod
         distribution=state.distribution,
         broker=state.broker,
         has_global_names=state.names_total > 0,
-        ticks=TickSettings(state.tick_s, state.ticks) if state.tick_s else None,
+        ticks=ticks if state.tick_s else None,
         prevents_overlaps=state.prevents_overlaps,
         connection_ids=state.connection_ids,
         loss_times=state.loss_times,

@@ -47,6 +47,10 @@ class TickSettings(NamedTuple):
     """The value of `net_ticktime`."""
     intensity: int = 4
     """The value of `net_tickintensity`."""
+    is_changing: bool = False
+    """Whether the node is in the transition to `time_s`. Until that ends, the node tolerates the
+    longer of its two times, and sends the ticks of the shorter one.
+    """
 
     @property
     def interval_s(self) -> float:
@@ -54,6 +58,6 @@ class TickSettings(NamedTuple):
         return self.time_s / self.intensity
 
     @property
-    def tolerated_silence_s(self) -> float:
-        """Seconds of silence after which the node can drop a peer."""
-        return self.time_s - self.interval_s
+    def longest_silence_s(self) -> float:
+        """Seconds for which the node can send nothing. It omits the tick after a message."""
+        return 2 * self.interval_s

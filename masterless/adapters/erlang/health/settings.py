@@ -2,12 +2,16 @@
 
 A node sends a tick on an idle connection `net_tickintensity` times per `net_ticktime`, and drops a
 peer that has been silent for about its own `net_ticktime`. Different values are an alarm if one
-member ticks too rarely for another member. Any other difference is a notice, because a rolling
+member can be silent for longer than that. Any other difference is a notice, because a rolling
 change of a setting passes through that state.
+
+A node that is changing its `net_ticktime` reports only the new value, which isn't in effect yet. It
+also ignores another change until its transition ends.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from itertools import permutations
 from typing import Final
@@ -49,16 +53,21 @@ def _check_tick_times(cluster: BrokerCluster) -> Iterator[Finding]:
     difference = next(find_differences(settings), None)
     if difference is None:
         return
-    # In a tie, the longer time is the safer one.
-    groups = difference.nodes_by_value
-    usual = max(groups, key=lambda value: (len(groups[value]), int(value)))
-    deviating = sort_nodes(ticks.keys() - groups[usual])
-    step = _tick_time_advice(cluster, deviating, int(usual))
-    members = [name for name in ticks if cluster.nodes[name].is_expected]
+    changing = sort_nodes(name for name in ticks if ticks[name].is_changing)
+    # A change in progress shows the intended time. In a tie, the longer time is the safer one.
+    counts = Counter(ticks[name].time_s for name in changing or ticks)
+    intended_s = max(counts, key=lambda time_s: (counts[time_s], time_s))
+    deviating = sort_nodes(name for name in ticks if ticks[name].time_s != intended_s)
+    step = _tick_time_advice(cluster, deviating, intended_s)
+    if len(counts) > 1 and changing:
+        step = f"when the changes have ended, {step}"
+    elif changing:
+        step = f"before the change on {joined(changing)} ends, {step}"
+    members = [name for name in ticks.keys() - changing if cluster.nodes[name].is_expected]
     dropping = {
         observer
         for observer, peer in permutations(members, 2)
-        if ticks[peer].interval_s >= ticks[observer].tolerated_silence_s
+        if ticks[peer].longest_silence_s > ticks[observer].time_s
     }
     if not dropping:
         yield Finding(
@@ -73,7 +82,7 @@ def _check_tick_times(cluster: BrokerCluster) -> Iterator[Finding]:
         return
     yield Finding(
         "views-differ",
-        f"Idle connections time out on {joined(sort_nodes(dropping))}",
+        f"Quiet connections can time out on {joined(sort_nodes(dropping))}",
         difference.describe(),
         sort_nodes(dropping.union(deviating)),
         next_step=step,
@@ -107,7 +116,7 @@ DIAGNOSES: Final = (
         "views-differ",
         ("ticks-too-rare",),
         "affected",
-        "`net_ticktime` differs so much that a member drops its idle connections.",
+        "`net_ticktime` differs so much that a member can drop a quiet connection.",
     ),
     Diagnosis(
         "views-differ",

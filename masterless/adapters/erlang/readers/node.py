@@ -245,9 +245,11 @@ class NodeReader:
         state.started_at = as_integer(started_at)
 
     async def read_tick_time(self) -> None:
-        """Read `net_ticktime`. During a change, the node already tolerates the new value."""
+        """Read `net_ticktime`, or the value to which it is changing."""
         (response,) = await self._call([remote_calls.TICK_TIME])
+        self.responses.is_tick_changing = False
         if isinstance(response, tuple) and response[:1] == ("ongoing_change_to",):
+            self.responses.is_tick_changing = True
             response = response[-1]
         self.responses.tick_s = max(0, as_integer(response))
 
