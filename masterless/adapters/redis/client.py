@@ -68,6 +68,7 @@ from masterless.adapters.redis.replies import (
     find_unparsable_line,
     int_or_zero,
     may_be_write_paused,
+    newest_replica_age_s,
     parse_cluster_nodes,
     parse_info,
     parse_library_names,
@@ -79,7 +80,6 @@ from masterless.adapters.redis.replies import (
     pause_fields_from_client_list,
     peers_with_unanswered_ping,
     total_client_calls,
-    youngest_client_age_s,
 )
 
 ALLOWED: Final = frozenset(
@@ -138,6 +138,7 @@ _SHARDS: Final = ("CLUSTER SHARDS",)
 _LINKS: Final = ("CLUSTER LINKS",)
 _CLIENTS: Final = ("CLIENT LIST", "TYPE", "normal")
 _REPLICA_CLIENTS: Final = ("CLIENT LIST", "TYPE", "replica")
+_SYNC_FIELDS: Final = (FULL_SYNCS, PARTIAL_SYNCS)
 _SAVE: Final = ("CONFIG GET", SAVE_POINTS)
 _CLUSTER_SETTINGS: Final = ("CONFIG GET", "cluster-*")
 _DRY_RUN: Final = ("ACL DRYRUN", "default", "SET", KEY_PREFIX, "0")
@@ -373,7 +374,8 @@ class RedisServer:
             lookups = (int_or_zero(info.get(f"keyspace_{kind}", "")) for kind in ("hits", "misses"))
             self._update_rate("lookups", sum(lookups), now_s)
             info |= await self._detect_write_pause_info(info, now_s)
-            if self._last_link is None:
+            has_synced = any(info.get(name) != self.info.get(name) for name in _SYNC_FIELDS)
+            if self._last_link is None or has_synced:
                 self._last_link = await self._fetch_last_link(info)
             info |= self._last_link
             info |= await self._fetch_libraries(info)
@@ -427,12 +429,12 @@ class RedisServer:
 
     async def _fetch_last_link(self, info: InfoFields) -> dict[str, str]:
         """Fetch the time at which a master's newest replica connected, unless its syncs are few."""
-        syncs = max(int_or_zero(info.get(name, "")) for name in (FULL_SYNCS, PARTIAL_SYNCS))
-        replicas = int_or_zero(info.get("connected_slaves", ""))
+        syncs = max(int_or_zero(info.get(name, "")) for name in _SYNC_FIELDS)
+        replicas = sum(n.master == self.id and n.state is not MemberState.DEAD for n in self.lines)
         is_crowded = int_or_zero(info.get("connected_clients", "")) > CLIENTS_MAX
-        if not self.lines or not replicas or syncs <= 2 * replicas or is_crowded:
+        if not replicas or syncs <= replicas or is_crowded:
             return {}
-        age_s = youngest_client_age_s(str(await self._execute_optional(_REPLICA_CLIENTS)))
+        age_s = newest_replica_age_s(str(await self._execute_optional(_REPLICA_CLIENTS)), replicas)
         if age_s is None:
             return {}
         uptime_s = int_or_zero(info.get("uptime_in_seconds", ""))

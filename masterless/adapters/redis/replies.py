@@ -47,7 +47,9 @@ It is absent if the user may not list them.
 FULL_SYNCS: Final = "sync_full"
 PARTIAL_SYNCS: Final = "sync_partial_ok"
 LINKED_AT_UPTIME: Final = "linked-at-uptime"
-"""The field beside those of `INFO` that has a master's uptime when its newest replica connected."""
+"""The field beside those of `INFO` that has a master's uptime when its newest replica connected.
+It is absent if that is unknown.
+"""
 SlotRange = tuple[int, int]
 """The first and the last slot of a range, inclusive."""
 _SLOTS_PER_PARTITION: Final = SLOTS // PARTITIONS
@@ -283,6 +285,21 @@ def parse_call_count(command_stats: str) -> int:
     return int_or_zero(command_stats.removeprefix("calls=").partition(",")[0])
 
 
+def count_full_syncs(info: InfoFields) -> int:
+    """Return a master's number of full syncs, without the backups of `redis-cli --rdb`.
+
+    Such a backup sends only `SYNC`. Each sync of a replica starts with `PSYNC`, even if a second
+    connection then sends `SYNC`, as in Valkey's dual-channel replication.
+    """
+    count = int_or_zero(info.get(FULL_SYNCS, ""))
+    if "cmdstat_sync" not in info:
+        return count
+    stats = info.get("cmdstat_psync", "")
+    failed = int_or_zero(stats.partition("failed_calls=")[2].partition(",")[0])
+    partial = int_or_zero(info.get(PARTIAL_SYNCS, ""))
+    return max(0, min(count, parse_call_count(stats) - failed - partial))
+
+
 def count_denied_commands(info: InfoFields) -> int:
     """Return a lower bound on the client commands that were denied with NOPERM.
 
@@ -477,9 +494,13 @@ def pause_fields_from_client_list(client_list: str) -> dict[str, str]:
     return {}
 
 
-def youngest_client_age_s(client_list: str) -> int | None:
-    """Return the age of the newest connection in the output of `CLIENT LIST`, if it has any."""
-    return min(map(int_or_zero, re.findall(r" age=(\d+) ", client_list)), default=None)
+def newest_replica_age_s(client_list: str, replica_count: int) -> int | None:
+    """Return the age of the newest replica's connection, or None if a replica has none.
+
+    `CLIENT LIST TYPE replica` also lists a backup in progress, so only the oldest connections count.
+    """
+    ages = sorted(map(int_or_zero, re.findall(r" age=(\d+) ", client_list)), reverse=True)
+    return ages[replica_count - 1] if 0 < replica_count <= len(ages) else None
 
 
 # CLUSTER SHARDS and CLUSTER LINKS, which exist since Redis 7. A node knows its own offset exactly,

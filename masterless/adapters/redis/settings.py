@@ -9,13 +9,15 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
 from cluster.observe.polling.diagnoses import Diagnosis
+from cluster.observe.polling.grouping import group_pairs
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
-from masterless.adapters.equal_settings import find_differences
+from masterless.adapters.equal_settings import SettingDifference, find_differences
 from masterless.adapters.redis.client import RedisServer
 from masterless.adapters.redis.elections import NODE_TIMEOUT
 from masterless.adapters.redis.health.extensions import EXTENSION_MISSING
 from masterless.adapters.redis.replies import MODULES
+from masterless.adapters.redis.versions import product_and_version
 
 _IMPACTS: Final = {
     NODE_TIMEOUT: "The nodes detect a failure at different times",
@@ -26,24 +28,33 @@ _IMPACTS: Final = {
 """The effect of a difference in each setting."""
 
 
+def _find_module_differences(servers: Mapping[NodeId, RedisServer]) -> Iterator[SettingDifference]:
+    """Compare the modules between equal versions. `INFO` also lists a version's built-in modules."""
+    by_version = group_pairs(
+        (product_and_version(server.info), (node, {MODULES: server.info[MODULES]}))
+        for node, server in servers.items()
+        if MODULES in server.info
+    )
+    for modules in by_version.values():
+        yield from find_differences(dict(modules))
+
+
 def check_settings(
     servers: Mapping[NodeId, RedisServer], findings: Collection[Finding]
 ) -> Iterator[Finding]:
     """Report each setting that differs, unless one of `findings` already describes it."""
-    compared = set(_IMPACTS)
-    if any(finding.subcode == EXTENSION_MISSING for finding in findings):
-        compared.remove(MODULES)
-    settings: dict[NodeId, dict[str, str]] = {}
-    for node, server in servers.items():
-        values = {MODULES: server.info.get(MODULES), **server.cluster_settings}
-        settings[node] = {
-            name: value for name in compared if (value := values.get(name)) is not None
-        }
-    for difference in find_differences(settings):
+    settings = {
+        node: {name: value for name, value in server.cluster_settings.items() if name in _IMPACTS}
+        for node, server in servers.items()
+    }
+    differences = list(find_differences(settings))
+    if not any(finding.subcode == EXTENSION_MISSING for finding in findings):
+        differences += _find_module_differences(servers)
+    for difference in differences:
         name, usual = difference.name, next(iter(difference.nodes_by_value))
         step = f"set {name} to {usual} on all nodes, with CONFIG SET and in each configuration file"
         if name == MODULES:
-            step = "give all nodes the same loadmodule lines"
+            step = "give all nodes of this version the same loadmodule lines"
         yield Finding(
             "setup-incomplete",
             _IMPACTS[name],

@@ -9,7 +9,7 @@ from cluster.observe.polling.checks import check_versions
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.redis.replies import InfoFields
-from masterless.adapters.versions import Releases
+from masterless.adapters.versions import Releases, parse_major_minor
 
 _PRODUCTS: Final = ("Valkey", "Dragonfly", "Kvrocks", "Garnet", "Redis")
 """The products with a version field. Redis is last, because the others also report a Redis version."""
@@ -19,16 +19,21 @@ _RELEASES: Final = (
 )
 
 
-def _product_and_version(info: InfoFields) -> tuple[str, str] | None:
+def product_and_version(info: InfoFields) -> tuple[str, str] | None:
     for product in _PRODUCTS:
         if version := info.get(f"{product.lower()}_version"):
             return product, version[:20]
     return None
 
 
+def release_of(info: InfoFields) -> tuple[int, ...]:
+    """Return a node's major and minor version, or an empty tuple if it isn't reported."""
+    return parse_major_minor(info.get("valkey_version") or info.get("redis_version", ""))
+
+
 def unknown_version_reason(info: InfoFields) -> str:
     """Return the reason why a server's version isn't supported, or an empty string if it is."""
-    software = _product_and_version(info)
+    software = product_and_version(info)
     if software is None:
         return "the server reports no version"
     product, version = software
@@ -41,7 +46,7 @@ def version_notices(infos: Mapping[NodeId, InfoFields]) -> Iterator[Finding]:
     """Yield notices if the nodes run different versions, or an untested one."""
     software: dict[NodeId, tuple[str, str]] = {}
     for name, info in infos.items():
-        if reported := _product_and_version(info):
+        if reported := product_and_version(info):
             software[name] = reported
     for candidate in check_versions({name: " ".join(pair) for name, pair in software.items()}):
         yield candidate.finding

@@ -4,6 +4,8 @@ Each master has its own. A restart drops a module that `MODULE LOAD` added, and 
 also the functions. A single poll can't show whether a master should have them, but a watcher can.
 
 If the user may not run `FUNCTION LIST`, only the number of libraries is compared.
+
+A downgrade can remove a built-in module, which no command restores. It therefore loses no module.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ from masterless.adapters.redis.replies import (
     int_or_zero,
 )
 from masterless.adapters.redis.slots import LASTS_US, PollResult
+from masterless.adapters.redis.versions import release_of
 
 EXTENSION_MISSING: Final = "extension-missing"
 
@@ -42,6 +45,7 @@ class ExtensionTracker:
 
     def __init__(self) -> None:
         self._expected: dict[str, ExtensionCounts] = {}
+        self._releases: dict[str, tuple[int, ...]] = {}
 
     def check(self, poll: PollResult) -> Iterator[CandidateFinding]:
         current = {
@@ -55,11 +59,16 @@ class ExtensionTracker:
             most = _highest(most, current[id_])
         is_complete = masters <= current.keys()
         self._expected = {id_: self._expected[id_] for id_ in self._expected.keys() & poll.lines}
+        self._releases = {id_: self._releases[id_] for id_ in self._expected}
         has_names = all(LIBRARIES in poll.info_of(id_) for id_ in masters & current.keys())
         ignored_kind = "any-library" if has_names else "library"
         lost: list[tuple[_Extension, str]] = []
         for id_, counts in current.items():
-            expected = _highest(self._expected.get(id_, {}), counts)
+            earlier, release = self._expected.get(id_, {}), release_of(poll.info_of(id_))
+            if release < self._releases.get(id_, ()):
+                earlier = {each: count for each, count in earlier.items() if each.kind != "module"}
+            self._releases[id_] = release
+            expected = _highest(earlier, counts)
             kept = {name: min(count, most.get(name, 0)) for name, count in expected.items()}
             self._expected[id_] = kept if is_complete else expected
             if id_ in masters:

@@ -7,6 +7,9 @@ number of replica processes.
 
 The counters have no times. A watcher dates each rise, and the age of the master's newest
 replication connection dates the last sync before the first poll.
+
+The counters also rise for a backup, or for any other client that requests a snapshot. A rise is
+therefore ignored if every replica has kept its connection.
 """
 
 from __future__ import annotations
@@ -23,10 +26,10 @@ from cluster.observe.view.leader_history import RECENT_MINUTES, RECENT_US
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.redis.replies import (
-    FULL_SYNCS,
     LINKED_AT_UPTIME,
     PARTIAL_SYNCS,
     InfoFields,
+    count_full_syncs,
     int_or_zero,
 )
 from masterless.adapters.redis.slots import PollResult
@@ -42,21 +45,26 @@ STABLE_US: Final = 5 * SECOND
 MISSED_REPEATS: Final = 3
 """A loop ends when this many of its longest intervals have passed without a sync."""
 SYNCS_KEPT: Final = 64
+HANDSHAKE_S: Final = 3
+"""Seconds by which a replica's connection can precede its sync, including the rounding of both."""
 
 
 class _SyncCounter:
     """One counter of one master process, with the times of its recent rises."""
 
     def __init__(self, count: int) -> None:
-        self.count = count
+        self.count = self._reported = count
         self.times: deque[TimeUs] = deque(maxlen=SYNCS_KEPT)
         self.is_looping = False
 
-    def update(self, count: int, now: TimeUs) -> None:
-        if count < self.count:  # CONFIG RESETSTAT
+    def update(self, reported: int, now: TimeUs, *, has_kept_links: bool) -> None:
+        rise, self._reported = reported - self._reported, reported
+        if rise < 0:  # CONFIG RESETSTAT
             self.times.clear()
-        self.times.extend([now] * min(count - self.count, SYNCS_KEPT))
-        self.count = count
+            self.count = reported
+        elif not has_kept_links:
+            self.times.extend([now] * min(rise, SYNCS_KEPT))
+            self.count += rise
         while self.times and now - self.times[0] > RECENT_US:
             self.times.popleft()
 
@@ -72,7 +80,7 @@ class _MasterHistory:
     """The recent syncs of one master process."""
 
     def __init__(self, info: InfoFields, replica_count: int, now: TimeUs) -> None:
-        self.full = _SyncCounter(int_or_zero(info.get(FULL_SYNCS, "")))
+        self.full = _SyncCounter(count_full_syncs(info))
         self.partial = _SyncCounter(int_or_zero(info.get(PARTIAL_SYNCS, "")))
         self._replica_seen_at: dict[str, TimeUs] = {}
         """The last time at which each replica process was seen, by its run ID."""
@@ -87,14 +95,17 @@ class _MasterHistory:
 
     def update(self, info: InfoFields, replicas: Collection[InfoFields], now: TimeUs) -> None:
         """Record one poll. A replica that didn't respond has no fields."""
+        linked_at_s = int_or_zero(info.get(LINKED_AT_UPTIME, ""))
+        has_kept_links = LINKED_AT_UPTIME in info and linked_at_s < self._uptime_s - HANDSHAKE_S
         self._uptime_s = _uptime_s(info)
         self._replica_seen_at |= {each["run_id"]: now for each in replicas if "run_id" in each}
         self._replica_seen_at = {
             run_id: at for run_id, at in self._replica_seen_at.items() if now - at <= RECENT_US
         }
         self._replica_count = max(len(replicas), len(self._replica_seen_at))
-        self.full.update(int_or_zero(info.get(FULL_SYNCS, "")), now)
-        self.partial.update(int_or_zero(info.get(PARTIAL_SYNCS, "")), now)
+        partial_syncs = int_or_zero(info.get(PARTIAL_SYNCS, ""))
+        self.full.update(count_full_syncs(info), now, has_kept_links=has_kept_links)
+        self.partial.update(partial_syncs, now, has_kept_links=has_kept_links)
         last_at = max((*self.full.times, *self.partial.times), default=now)
         self._is_restart_to_blame = any(self._was_new(each, now - last_at) for each in replicas)
         for counter in (self.full, self.partial):

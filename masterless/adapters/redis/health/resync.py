@@ -23,9 +23,9 @@ from masterless.adapters.redis.health.reconnects import (
     STARTED_TOGETHER_S,
     SYNC_MIN_S,
 )
-from masterless.adapters.redis.replies import InfoFields, int_or_zero
+from masterless.adapters.redis.replies import InfoFields, count_full_syncs, int_or_zero
 from masterless.adapters.redis.slots import PollResult, format_slots_with_verb
-from masterless.adapters.versions import parse_major_minor
+from masterless.adapters.redis.versions import release_of
 
 ATTEMPTS_MIN: Final = 3
 """Number of full syncs that make a loop."""
@@ -72,10 +72,7 @@ class ResyncLoopTracker:
             master = poll.answers.get(replica.own_entry.master)
             if master is None or not master.own_entry.slots:
                 continue
-            run_id, syncs = (
-                master.info.get("run_id", ""),
-                int_or_zero(master.info.get("sync_full", "")),
-            )
+            run_id, syncs = master.info.get("run_id", ""), count_full_syncs(master.info)
             is_down = replica.info.get("master_link_status", "up") != "up"
             episode = self._episodes.get(id_)
             if episode is None or episode.master_run_id != run_id:
@@ -115,8 +112,8 @@ class ResyncLoopTracker:
             short = f"{culprits} restarting a full sync"
             cause = f"{short} from {name}"
             step = f"check client-output-buffer-limit and repl-timeout on {name}"
-            release = _release(poll.info_of(master))
-            if older := [id_ for id_ in ids if () < _release(poll.info_of(id_)) < release]:
+            release = release_of(poll.info_of(master))
+            if older := [id_ for id_ in ids if () < release_of(poll.info_of(id_)) < release]:
                 cause += f", which runs the newer version {'.'.join(map(str, release))}"
                 step = (
                     f"upgrade {joined(poll.names_of(older))}, because an older version can't load a "
@@ -128,11 +125,6 @@ class ResyncLoopTracker:
                 next_step=step,
             )  # fmt: skip
             yield CandidateFinding(finding)
-
-
-def _release(info: InfoFields) -> tuple[int, ...]:
-    """Return a node's major and minor version, or an empty tuple if it isn't reported."""
-    return parse_major_minor(info.get("valkey_version") or info.get("redis_version", ""))
 
 
 def _is_retrying_full_sync(master: InfoFields, replica: InfoFields, attempts: int) -> bool:

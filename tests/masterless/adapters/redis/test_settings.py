@@ -55,6 +55,20 @@ async def test_module_that_one_node_never_had_is_a_notice(cluster) -> None:
     assert await findings(cluster) == DIFFERS
 
 
+async def test_built_in_module_of_another_version_is_not_compared(cluster) -> None:
+    cluster.answers[MASTER].info |= {"redis_version": "8.0.0", "module": "name=vectorset,ver=1"}
+    assert "settings-differ" not in dict(await findings(cluster))
+
+
+@pytest.mark.parametrize(("version", "is_lost"), [("7.4.0", False), ("8.2.0", True)])
+async def test_only_a_downgrade_explains_a_lost_module(cluster, version, is_lost) -> None:
+    set_everywhere(cluster, "redis_version", "8.0.0")
+    set_everywhere(cluster, "module", "name=vectorset,ver=1")
+    await findings(cluster)
+    cluster.answers[MASTER].info |= {"redis_version": version, "module": ""}
+    assert ("extension-missing" in dict(await findings(cluster))) == is_lost
+
+
 @each_extension
 async def test_lost_extension_has_one_step_for_each_action(cluster, field, present, absent) -> None:
     set_everywhere(cluster, field, present)

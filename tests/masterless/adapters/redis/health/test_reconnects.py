@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from masterless.adapters.redis.replies import count_full_syncs
 from tests.masterless.adapters.redis.recorded import Recorded
 
 pytestmark = pytest.mark.slow
@@ -38,6 +39,43 @@ async def test_rising_counter_keeps_the_loop_open_between_slow_syncs(cluster) ->
     assert await after(cluster, 80) == LOOP
     assert await after(cluster, 20) == EARLIER
     assert await after(cluster, 200) == []
+
+
+@pytest.mark.parametrize(
+    ("ages", "expected"),
+    [([9_000], []), ([9_000, 0], []), ([1], LOOP), ([1, 0], LOOP)],
+    ids=["finished-backup", "running-backup", "loop", "loop-and-backup"],
+)
+async def test_sync_counts_only_if_the_replica_has_a_new_connection(
+    cluster, ages, expected
+) -> None:
+    master = cluster.answers[MASTER]
+    master.clients = [f"id=9 age={age} idle=0 flags=S" for age in ages]
+    await after(cluster, 0)
+    seen = [await after(cluster, 5, sync_full=1, uptime_in_seconds=5) for _ in range(5)]
+    assert seen[-1] == expected
+    assert any(seen) == bool(expected)
+
+
+@pytest.mark.parametrize(
+    ("psyncs", "partial_syncs", "expected"),
+    [(1, 0, 1), (18, 9, 9)],
+    ids=["backups", "dual-channel"],
+)
+def test_backups_are_not_counted_as_full_syncs(psyncs, partial_syncs, expected) -> None:
+    info = {
+        "sync_full": "9",
+        "sync_partial_ok": str(partial_syncs),
+        "cmdstat_sync": "calls=8",
+        "cmdstat_psync": f"calls={psyncs + 2},usec=9,rejected_calls=0,failed_calls=2",
+    }
+    assert count_full_syncs(info) == expected
+
+
+async def test_backups_are_no_loop_without_the_list_of_connections(cluster) -> None:
+    cluster.answers[MASTER].info |= {"cmdstat_sync": "calls=1", "cmdstat_psync": "calls=1"}
+    await after(cluster, 0)
+    assert [await after(cluster, 5, sync_full=1) for _ in range(5)] == [[]] * 5
 
 
 async def test_partial_syncs_are_a_notice(cluster) -> None:
