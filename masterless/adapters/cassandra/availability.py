@@ -246,10 +246,13 @@ def _dead_owner_finding(
     steps = recovery.steps
     can_be_lost = [n for n in dead if recovery_action_of(state, n) in (START, START_OR_RECONNECT)]
     if can_be_lost and not clients_fail and not state.peers_not_in_ring():
-        name = can_be_lost[0]
+        data, address = "a node's data", "ADDRESS, for one node at a time"
+        if len(can_be_lost) == 1:
+            (address,) = can_be_lost
+            data = "its data" if len(dead) == 1 else f"the data of {address}"
         steps += [
-            f"if {'its data' if len(dead) == 1 else f'the data of {name}'} is lost, start an "
-            f"empty node in the same rack with -Dcassandra.replace_address_first_boot={name}",
+            f"if {data} is lost, start an empty node in the same rack with "
+            f"-Dcassandra.replace_address_first_boot={address}",
             "after a replacement, run nodetool repair --full on the new node",
         ]
     steps += _gossip_status_advice(state, dead)
@@ -375,7 +378,7 @@ def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
     if names := tuple(n for n in failing if not isinstance(state.errors[n], SlowQueryError)):
         finding = Finding(
             "queries-refused", f"Requests through {joined(names)} fail", state.errors[names[0]].detail,
-            names, next_step=f"read the log of {names[0]}", subcode="node-error",
+            names, next_step=f"read the log of {joined(names)}", subcode="node-error",
         )  # fmt: skip
         yield CandidateFinding(finding, DISAGREEMENT_US)
 
@@ -449,7 +452,7 @@ def _short_recovery_advice(state: ClusterState, names: Sequence[NodeId]) -> str:
     if len(step := _recovery_advice(state, names).line) <= SHORT_STEP_MAX:
         return step
     if newcomers := state.peers_not_in_ring():
-        return f"check whether {newcomers[0]} is a replacement"
+        return f"check whether {with_verb(newcomers, 'is a replacement', 'are replacements', 1)}"
     return f"bring {joined([*names], 3)} back"
 
 

@@ -120,7 +120,7 @@ def _check_schema(state: ClusterState) -> Iterator[Finding]:
         short_step = "first bring all nodes up"
         steps = [f"{short_step}; nodes that see each other exchange their schemas"]
     else:
-        short_step = f"drain and restart {others[0]}"
+        short_step = f"drain and restart {joined(others, 1)}{' in turn' * (len(others) > 1)}"
         steps = _restart_advice(state, others, "if this persists")
     yield Finding(
         "views-differ", "Queries on changed tables can fail", cause, others,

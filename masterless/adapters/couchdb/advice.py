@@ -57,6 +57,8 @@ def choose_repair_step(
     """Return the next action, or None if no node or copy needs one."""
     absent = _absent_nodes_of_worst_failure(state, findings)
     rejoin = _step_to_restore_nodes(state, absent, catch_ups, has_disk_faults=bool(faults))
+    if rejoin and (others := sort_nodes({*state.down}.difference(absent))):
+        rejoin = rejoin._replace(actions=[*rejoin.actions, f"then bring back {joined(others)}"])
     rejoin = rejoin._replace(nodes=absent) if rejoin else _step_to_reconnect(state)
     return (
         _step_to_stop_divergence(state)
@@ -116,10 +118,12 @@ def _holds_last_complete_copy(
 def _step_to_stop_divergence(state: ClusterState) -> RepairStep | None:
     if not state.databases_created_twice:
         return None
-    name = state.databases_created_twice[0]
-    short = f"stop writing to {name} on {joined(state.nodes_with_divergent_map(name), 1)}"
+    databases = state.databases_created_twice
+    nodes = sort_nodes({n for name in databases for n in state.nodes_with_divergent_map(name)})
+    name = databases[0] if len(databases) == 1 else describe_databases(databases)
+    short = f"stop writing to {name} on {joined(nodes, 1)}"
     actions = (
-        f"stop writing to {name} on {joined(state.nodes_with_divergent_map(name))}",
+        f"stop writing to {name} on {joined(nodes)}",
         f"replicate {name} in both directions before the nodes reconnect, because that hides one "
         "side's documents",
     )
@@ -136,7 +140,7 @@ def _step_to_restore_nodes(
     if hung := sort_nodes(state.hung.intersection(absent)):
         short = f"resume or restart {joined(hung, 1)}"
         subcodes = (*_SHORTAGES[:2], "member-hung")
-        checks = "check the process state (ps), the host's load and the network"
+        checks = "if the log shows no cause, check the process state (ps), the load and the network"
         actions = (checks, f"if the process hangs, resume or restart {joined(hung)}")
         return RepairStep(actions, short, subcodes)
     if not (down := absent):
@@ -176,12 +180,17 @@ def _find_renamed_node(state: ClusterState) -> OldAndNewName | None:
 
 
 def _step_to_reconnect(state: ClusterState) -> RepairStep | None:
-    if (name := next(filter(state.disconnected_peers, state.replies), None)) is None:
+    missing = {name: peers for name in state.replies if (peers := state.disconnected_peers(name))}
+    if not missing:
         return None
+    name, peers = next(iter(missing.items()))
+    retry = f"send GET /_node/{peers[0]}/_system on {name}"
+    if len({frozenset((node, peer)) for node in missing for peer in missing[node]}) > 1:
+        retry += ", and likewise for every other pair of disconnected nodes"
     actions = (
         "check that the nodes reach each other's port 4369 and distribution port, and have the same "
         "cookie in vm.args",
-        f"to retry at once, send GET /_node/{state.disconnected_peers(name)[0]}/_system on {name}",
+        f"to retry at once, {retry}",
         "create no database until the nodes reconnect",
     )
     return RepairStep(
@@ -210,7 +219,10 @@ def _step_to_repair_disks(faults: Mapping[Shard, ReplicaStates]) -> RepairStep |
     ]
     if not any(copy.error for copies in faults.values() for copy in copies.values()):
         database = quote(min(faults).database, safe="")
-        actions.append(f"if there is space again, run POST /{database}/_compact")
+        compact = f"if there is space again, run POST /{database}/_compact"
+        if others := sorted({shard.database for shard in faults} - {min(faults).database}):
+            compact += f", and likewise for {describe_databases(others)}"
+        actions.append(compact)
     short = f"check the disk of {joined(nodes, 1)}"
     return RepairStep(
         actions, short, ("no-writable-copy", "write-failed", "copy-unreadable"), short
@@ -218,13 +230,16 @@ def _step_to_repair_disks(faults: Mapping[Shard, ReplicaStates]) -> RepairStep |
 
 
 def _step_to_prevent_join(state: ClusterState) -> RepairStep | None:
-    for name in state.outsiders:
-        if databases := state.databases_conflicting_with(name):
-            text = (
-                f"don't add {name} to _nodes while it has its own {describe_databases(databases)}"
-            )
-            return RepairStep([f"{text}; follow {_JOIN}"], f"don't add {name}", ("same-name",))
-    return None
+    warnings = {
+        name: f"don't add {name} to _nodes while it has its own {describe_databases(databases)}"
+        for name in state.outsiders
+        if (databases := state.databases_conflicting_with(name))
+    }
+    if not warnings:
+        return None
+    *actions, last = warnings.values()
+    short = f"don't add {joined([*warnings], 1)}"
+    return RepairStep([*actions, f"{last}; follow {_JOIN}"], short, ("same-name",))
 
 
 def _step_to_join(state: ClusterState) -> RepairStep | None:
@@ -308,12 +323,18 @@ def _step_to_finish_catch_up(
     remedy: tuple[str, ...] = ()
     if behind := max((c for c in pending if c.is_behind), key=lambda c: c.is_stalled, default=None):
         short = f"run POST /{quote(behind.databases[0], safe='')}/_sync_shards"
-        check = f"check the free disk space and the log of {behind.node}"
+        lagging = [c for c in pending if c.is_behind and c.is_stalled == behind.is_stalled]
+        check = f"check the free disk space and the log of {joined([c.node for c in lagging])}"
+        sync = short
+        if others := sorted(
+            {name for c in lagging for name in c.databases} - {behind.databases[0]}
+        ):
+            sync += f", and likewise for {describe_databases(others)}"
         if behind.is_stalled:
             return RepairStep(
-                [f"{check}, because the copies make no progress", short], short, subcodes
+                [f"{check}, because the copies make no progress", sync], short, subcodes
             )
-        remedy = (f"if they make no progress, {check}", f"if they still make none, {short}")
+        remedy = (f"if they make no progress, {check}", f"if they still make none, {sync}")
     if not (nodes := sort_nodes(c.node for c in pending)):
         return None
     text = f"wait for the copies on {joined(nodes)} to catch up"

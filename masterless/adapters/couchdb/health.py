@@ -121,11 +121,12 @@ def _check_map_differences(
     if not names:
         return
     name, nodes = names[0], state.nodes_with_divergent_map(names[0])
+    affected = sort_nodes({node for each in names for node in state.nodes_with_divergent_map(each)})
     kind = "a different" if name in state.replies[nodes[0]].maps.by_database else "no"
     finding = Finding(
         "owners-disagree", f"Requests for {describe_databases(names)} depend on the node",
         f"{with_verb(nodes, 'has', 'have')} {kind} shard map for {name}", nodes,
-        next_step=f"if this lasts, check the log of {joined(nodes)} for mem3_sync and disk errors",
+        next_step=f"if this lasts, check the log of {joined(affected)} for mem3_sync and disk errors",
         short_step="check the logs for mem3_sync errors", subcode="maps-differ",
         rings=first_few_databases(names),
     )  # fmt: skip

@@ -111,7 +111,7 @@ def _check_timeouts(replies: Mapping[NodeId, NodeReply]) -> Iterator[Finding]:
         cause,
         names,
         alarm=False,
-        next_step=f"search the log of {names[0]} for fabric_worker_timeout, which names the slow node",
+        next_step=f"search the log of {joined(names)} for fabric_worker_timeout, which names the slow node",
         short_step="search the logs for fabric_worker_timeout",
         subcode=subcode,
     )

@@ -32,7 +32,8 @@ def check_moved_members(
         return
     step = "restore the old address, because a peer URL can't be changed without a quorum"
     if poll.leader:
-        step = f"run `{poll.etcdctl} member update {min(moved):x} --peer-urls=URL`"
+        commands = (f"`{poll.etcdctl} member update {id_:x} --peer-urls=URL`" for id_ in moved)
+        step = f"run {' and '.join(sorted(commands))}"
     yield Finding(
         "address-differs",
         describe_moves(sorted(moved.values())),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import cached_property
 from typing import NamedTuple
 
@@ -60,6 +60,10 @@ class BrokerCluster:
         if long_names is None:
             long_names = "." in node.partition("@")[2]
         return f"{tool}{' --longnames' if long_names else ''} -n {shlex.quote(node)} {action}"
+
+    def format_commands(self, tool: str, nodes: Iterable[NodeId], action: str) -> str:
+        """List one command for each node. Each command is useful even if another one fails."""
+        return " and ".join(self.format_command(tool, node, action) for node in nodes)
 
     def serving_peers(self, observer: NodeId) -> frozenset[NodeId]:
         """Return the cluster's running brokers that `observer` can reach, including itself."""

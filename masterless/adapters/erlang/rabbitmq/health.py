@@ -45,9 +45,9 @@ def find_broker_problems(cluster: BrokerCluster) -> Iterator[Finding]:
     yield from _find_replicas_on_removed_brokers(cluster)
 
 
-def _connectivity_advice(cluster: BrokerCluster, node: NodeId) -> str:
-    """Return a step that tests whether the other brokers can connect to `node`."""
-    ping = cluster.format_command("rabbitmq-diagnostics", node, "ping")
+def _connectivity_advice(cluster: BrokerCluster, nodes: Sequence[NodeId]) -> str:
+    """Return a step that tests whether the other brokers can connect to `nodes`."""
+    ping = cluster.format_commands("rabbitmq-diagnostics", nodes, "ping")
     return f"test the network, the firewall and the cookie with {ping} on another broker's host"
 
 
@@ -94,7 +94,7 @@ def _find_alarms(cluster: BrokerCluster) -> Iterator[Finding]:
         impact, subcode = "RabbitMQ blocks all publishers", f"rabbitmq-{resource}-alarm"
         cause = f"a {resource} alarm is in effect on {joined(nodes)}"
         if resource == "memory":
-            breakdown = cluster.format_command("rabbitmq-diagnostics", nodes[0], "memory_breakdown")
+            breakdown = cluster.format_commands("rabbitmq-diagnostics", nodes, "memory_breakdown")
             steps = ["let consumers drain the queues", f"see what uses memory with {breakdown}"]
         elif resource == "disk":
             steps = [
@@ -107,7 +107,7 @@ def _find_alarms(cluster: BrokerCluster) -> Iterator[Finding]:
             subcode = "rabbitmq-file-alarm"
         else:
             impact, subcode = "RabbitMQ might block publishers", "rabbitmq-other-alarm"
-            steps = [cluster.format_command("rabbitmq-diagnostics", nodes[0], "alarms")]
+            steps = [cluster.format_commands("rabbitmq-diagnostics", nodes, "alarms")]
         yield Finding("writes-refused", impact, cause, nodes, subcode=subcode).with_steps(steps)
 
 
@@ -127,7 +127,7 @@ def _find_paused_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
             continue
         are_running = len(down) < len(lost)
         exited = sorted(lost & cluster.unreachable.exited)
-        repair = f"start {joined(exited)}" if exited else _connectivity_advice(cluster, names[0])
+        repair = f"start {joined(exited)}" if exited else _connectivity_advice(cluster, names)
         yield Finding(
             "split" if are_running else "queries-refused",
             f"{subject} cut off from {joined(sorted(lost))}",
@@ -228,6 +228,8 @@ def _find_replicas_on_removed_brokers(cluster: BrokerCluster) -> Iterator[Findin
             tool, action = "rabbitmq-streams", "delete_replica"
         arguments = shlex.join([action, "-p", first.virtual_host, first.name, name])
         command = cluster.format_command(tool, cluster.serving[0], arguments)
+        if len(sets) > 1:
+            command += ", and likewise for the other queues"
         yield Finding(
             "copies-missing",
             f"RabbitMQ's {format_replica_sets(sets)} {'lacks' if len(sets) == 1 else 'lack'} a replica",
@@ -301,7 +303,10 @@ def _check_refused_connections(cluster: BrokerCluster) -> Iterator[Finding]:
             restart = cluster.format_command(
                 "rabbitmqctl", name, f"restart_vhost -p {shlex.quote(first)}"
             )
-            more = f" and {len(others):,} more are" if others else " is"
+            more = " is"
+            if others:
+                more = f" and {len(others):,} more are"
+                restart += ", and likewise for the other vhosts"
             yield Finding(
                 "queries-refused",
                 f"RabbitMQ's vhost `{first}`{more} down on {name}",
@@ -469,7 +474,7 @@ def _find_missing_members(cluster: BrokerCluster) -> Iterator[Finding]:
             nodes=silent,
             short_step="check that the broker runs",
             subcode="rabbitmq-node-down",
-        ).with_steps(["check that the broker runs", _connectivity_advice(cluster, silent[0])])
+        ).with_steps(["check that the broker runs", _connectivity_advice(cluster, silent)])
 
 
 def _find_brokers_outside_cluster(cluster: BrokerCluster) -> Iterator[Finding]:

@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
-from cluster.observe.view.format import format_bytes, joined
+from cluster.observe.view.format import format_bytes, joined, singular_or_plural, with_verb
 from cluster.values.observer.findings import Finding
 from masterless.adapters.etcd.client import EtcdMember
 from masterless.adapters.etcd.health.poll_result import PollResult
@@ -16,8 +16,7 @@ from masterless.adapters.etcd.replies import MemberId
 NEARLY_FULL: Final = 0.95
 FILLING: Final = 0.8
 """Fraction of the quota at which a database gets a notice."""
-_COMPACT: Final = ("compact (which discards history)", "defragment")
-_COMPACT_INSTEAD: Final = (f"alternatively, {_COMPACT[0]}", "if you have compacted, defragment")
+_COMPACT: Final = "compact (which discards history)"
 SubcodeCauseAndAdvice = tuple[str, str, list[str]]
 SubcodeAndAdvice = tuple[str, list[str]]
 
@@ -32,8 +31,11 @@ def check_alarms(poll: PollResult) -> Iterator[CandidateFinding]:
         ids = [a.member for a in raised if a.kind == kind and a.member in poll.names]
         names = poll.names_of(ids)
         impact = f"All writes are rejected ({kind})"
+        short_cause = ""
         if kind == "NOSPACE":
             subcode, cause, steps = _diagnose_no_space(poll, ids or [*poll.answers], disarm)
+            if full := poll.names_of(each.id for each in _members_above(poll, NEARLY_FULL)):
+                names, short_cause = full, f"{with_verb(full, 'is', 'are', 3)} full"
         elif kind == "CORRUPT" and names:
             subcode, cause = "corrupt", f"the data on {joined(names)} differs from its peers'"
             # etcd takes the leader's data as correct, so it can name the intact members.
@@ -49,11 +51,10 @@ def check_alarms(poll: PollResult) -> Iterator[CandidateFinding]:
             impact = f"Writes might be rejected (alarm {kind})"
             subcode, cause = "alarm", f"raised by {joined(names)}" if names else ""
             steps = ["check the members' logs", f"run {disarm}"]
-        yield CandidateFinding(
-            Finding("writes-refused", impact, cause, tuple(names), subcode=subcode).with_steps(
-                steps
-            )
+        finding = Finding(
+            "writes-refused", impact, cause, tuple(names), short_cause=short_cause, subcode=subcode
         )
+        yield CandidateFinding(finding.with_steps(steps))
 
 
 def check_status_errors(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -72,81 +73,106 @@ def _quota_used_fraction(member: EtcdMember) -> float:
     return member.status.db_size / member.quota_bytes if member.quota_bytes else 0.0
 
 
+def _members_above(poll: PollResult, fraction: float) -> list[EtcdMember]:
+    """Return the members that use at least a fraction of their quota, starting with the fullest."""
+    members = (each for each in poll.answers.values() if _quota_used_fraction(each) >= fraction)
+    return sorted(members, key=_quota_used_fraction, reverse=True)
+
+
 def _diagnose_no_space(
     poll: PollResult, ids: Sequence[MemberId], disarm_command: str
 ) -> SubcodeCauseAndAdvice:
     """Diagnose etcd's NOSPACE alarm, and return a reason code, the cause and the recommended
     action. The alarm stays active even after space is freed.
+
+    The alarm names only the members that noticed first, and any other full member raises it again.
     """
-    fullest = max(
-        (poll.answers[id_] for id_ in ids if id_ in poll.answers),
-        key=_quota_used_fraction,
-        default=None,
-    )
-    if fullest is None or not fullest.quota_bytes:
-        return "full", "a database is full", [*_COMPACT, f"run {disarm_command}"]
-    name, usage = poll.names[fullest.id], format_bytes(fullest.status.db_size)
-    if _quota_used_fraction(fullest) < NEARLY_FULL:
-        cause = f"{name}'s database is below its quota again ({usage})"
-        return "alarm-still-set", cause, [f"run {disarm_command}"]
-    remedy, steps = _advise_freeing_space(fullest)
-    # The alarm blocks writes until it is disarmed, whichever remedy frees the space.
-    steps.append(f"run {disarm_command}")
-    return f"full-{remedy}", f"{name}'s database is full ({usage})", steps
+    disarm = f"run {disarm_command}"
+    if full := _members_above(poll, NEARLY_FULL):
+        remedy, steps = _advise_freeing_space(poll, full)
+        # The alarm blocks writes until it is disarmed, whichever remedy frees the space.
+        return f"full-{remedy}", _describe_databases(poll, full, "full"), [*steps, disarm]
+    measured = [poll.answers[id_] for id_ in ids if id_ in poll.answers]
+    if not measured or not all(member.quota_bytes for member in measured):
+        return "full", "a database is full", [_COMPACT, _defragment_step(poll), disarm]
+    state = f"below {singular_or_plural(measured, 'its quota', 'their quotas')} again"
+    return "alarm-still-set", _describe_databases(poll, measured, state), [disarm]
 
 
-def _advise_freeing_space(member: EtcdMember) -> SubcodeAndAdvice:
-    """Recommend how to free space in a member's full database. Return a reason code and the text of
-    the advice.
+def _describe_databases(poll: PollResult, members: Sequence[EtcdMember], state: str) -> str:
+    names = poll.names_of(member.id for member in members)
+    size = format_bytes(max(member.status.db_size for member in members))
+    if len(names) == 1:
+        return f"{names[0]}'s database is {state} ({size})"
+    return f"the databases of {joined(names)} are {state} (up to {size})"
+
+
+def _defragment_step(poll: PollResult) -> str:
+    """Return the step that shrinks every member's file. The default timeout is only 5 seconds."""
+    command = f"`{poll.etcdctl} defrag --cluster --command-timeout=5m`"
+    return f"run {command}, which pauses one member at a time"
+
+
+def _advise_raising_quota(poll: PollResult, members: Sequence[EtcdMember]) -> SubcodeAndAdvice:
+    """Recommend a larger quota, and a compaction instead if that can free any space."""
+    step = "raise --quota-backend-bytes on all members, one at a time"
+    if all(member.is_fully_compacted for member in members):
+        return "raise-quota", [step]
+    defragment = f"if you have compacted, {_defragment_step(poll)}"
+    return "compact", [step, f"alternatively, {_COMPACT}", defragment]
+
+
+def _advise_freeing_space(poll: PollResult, full: Sequence[EtcdMember]) -> SubcodeAndAdvice:
+    """Recommend how to free space in all full databases. Return a reason code and the text of the
+    advice.
 
     Compaction frees no space if the current keys alone fill the quota. A full database still allows
     deletes.
     """
-    if member.status.db_size_in_use < NEARLY_FULL * member.quota_bytes:
-        return "defragment", list(_COMPACT)
-    step = "raise --quota-backend-bytes"
-    if member.is_fully_compacted:
-        return "raise-quota", [step, "alternatively, delete unneeded keys"]
-    return "compact", [step, *_COMPACT_INSTEAD]
+    if all(each.status.db_size_in_use < NEARLY_FULL * each.quota_bytes for each in full):
+        return "defragment", [_COMPACT, _defragment_step(poll)]
+    remedy, steps = _advise_raising_quota(poll, full)
+    if remedy == "raise-quota":
+        steps.append("alternatively, delete unneeded keys")
+    return remedy, steps
 
 
-def _advise_before_the_quota(member: EtcdMember) -> SubcodeAndAdvice:
+def _advise_before_the_quota(poll: PollResult, filling: Sequence[EtcdMember]) -> SubcodeAndAdvice:
     """Recommend how to gain space while nothing fails yet. The first step discards no data."""
-    if 0 < member.status.db_size_in_use < member.status.db_size / 2:
-        return "defragment", [
-            "run etcdctl defrag on one member at a time, which pauses its clients"
-        ]
-    step = "raise --quota-backend-bytes on one member at a time"
-    if member.is_fully_compacted:
-        return "raise-quota", [step]
-    return "compact", [step, *_COMPACT_INSTEAD]
+    if all(0 < each.status.db_size_in_use < each.status.db_size / 2 for each in filling):
+        return "defragment", [_defragment_step(poll)]
+    return _advise_raising_quota(poll, filling)
 
 
 def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
-    """Report a database that is close to its quota."""
-    fullest = max(poll.answers.values(), key=_quota_used_fraction)
-    name, status, used = poll.names[fullest.id], fullest.status, _quota_used_fraction(fullest)
-    if used < FILLING or status.alarms:
+    """Report the databases that are close to their quota, unless an alarm reports them as full."""
+    full = _members_above(poll, NEARLY_FULL)
+    members = full or _members_above(poll, FILLING)
+    if not members or any(member.status.alarms for member in full):
         return
-    usage = f"{name} stores {format_bytes(status.db_size)} of {format_bytes(fullest.quota_bytes)}"
-    if used < NEARLY_FULL:
-        remedy, steps = _advise_before_the_quota(fullest)
+    names, fullest = tuple(poll.names_of(member.id for member in members)), members[0]
+    size = f"{format_bytes(fullest.status.db_size)} of {format_bytes(fullest.quota_bytes)}"
+    usage = f"{with_verb(names, 'stores', 'store up to')} {size}"
+    if not full:
+        remedy, steps = _advise_before_the_quota(poll, members)
+        impact = f"{names[0]}'s database is approaching its quota"
+        if len(names) > 1:
+            impact = f"{len(names)} databases are approaching their quotas"
         notice = Finding(
-            "quota-used", f"{name}'s database is approaching its quota",
-            f"{usage}, and a full database rejects writes", (name,),
+            "quota-used", impact, f"{usage}, and a full database rejects writes", names,
             alarm=False, subcode=f"filling-{remedy}",
         ).with_steps(steps)  # fmt: skip
         yield CandidateFinding(notice)
     else:
         level = "nearly-full"
         impact = "Writes will soon be rejected"
-        if status.db_size >= fullest.quota_bytes:
+        if fullest.status.db_size >= fullest.quota_bytes:
             level = "at-quota"
             impact = "The next write will raise NOSPACE and can fail"
-        remedy, steps = _advise_freeing_space(fullest)
+        remedy, steps = _advise_freeing_space(poll, full)
         subcode = f"{level}-{remedy}"
         yield CandidateFinding(
-            Finding("space-short", impact, usage, (name,), subcode=subcode).with_steps(steps)
+            Finding("space-short", impact, usage, names, subcode=subcode).with_steps(steps)
         )
 
 

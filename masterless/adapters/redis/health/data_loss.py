@@ -255,7 +255,7 @@ def check_recoverable_keys(
     min_duration_us = min(item.min_duration_us for item in losses)
     finding = Finding(
         "data-lost", impact, "", tuple(masters), since, outlook=outlook, next_step=steps,
-        first_step=first_step, short_step=f"TAKEOVER on {replicas[0]}", subcode="replicas-have-keys",
+        first_step=first_step, short_step=f"TAKEOVER on {joined(replicas, 1)}", subcode="replicas-have-keys",
     )  # fmt: skip
     yield CandidateFinding(finding, min_duration_us)
 

@@ -101,7 +101,7 @@ class PermissionErrorTracker:
             impact = f"All queries for {slots_text(poll.slots_of(ids))} are rejected (NOPERM)"
             finding = Finding(
                 "queries-refused", impact, "clients lack permission for their commands", tuple(names),
-                next_step=f"see ACL LOG on {names[0]}", subcode="no-permission",
+                next_step=f"see ACL LOG on {joined(names)}", subcode="no-permission",
             )  # fmt: skip
             yield CandidateFinding(finding)
 

@@ -61,7 +61,8 @@ async def test_independent_failures_have_their_own_findings(
     worst, other = seen.view.adapter_findings[:2]
     assert (worst.nodes, worst.rings) == ((C4,), ("orders",))
     assert (other.nodes, other.rings) == ((C2,), ("carts",))
-    assert (C4 in worst.next_step, C2 in worst.next_step) == (True, False)
+    assert (C4 in worst.steps[0], C2 in worst.steps[0]) == (True, False)
+    assert C2 in worst.steps[-1]
 
 
 @pytest.mark.slow

@@ -105,6 +105,24 @@ async def test_every_alarm_is_reported(
     assert not seen.status.fine
 
 
+@pytest.mark.parametrize(
+    ("has_alarm", "size", "diagnosis"),
+    [
+        (True, 0.99, "writes-refused/full-defragment"),
+        (False, 0.99, "space-short/nearly-full-defragment"),
+        (False, 0.9, "quota-used/filling-defragment"),
+    ],
+)
+async def test_advice_covers_every_full_member(
+    cluster: Recorded, has_alarm: bool, size: float, diagnosis: str
+) -> None:
+    if has_alarm:  # The member that raised the alarm has been defragmented.
+        set_status(cluster, AT_N1, errors=[f"memberID:{id_of(cluster, AT_N1)} alarm:NOSPACE"])
+    for port in (AT_N2, AT_N3):
+        set_status(cluster, port, dbSize=str(int(size * 2**24)), dbSizeInUse="1000")
+    (await observe(cluster)).expect(diagnosis, "n2 n3", "n2 and n3", "defrag --cluster")
+
+
 @pytest.mark.slow
 async def test_disk_that_became_slow_is_measured_and_recovers(cluster: Recorded) -> None:
     set_syncs(cluster, AT_N2, 9_000, 20)

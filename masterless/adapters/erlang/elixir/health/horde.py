@@ -91,13 +91,14 @@ def _check_member_agreement(states: AppStates, instances: HordeByNode) -> Findin
     if horde.is_registry:
         step = f"to join them, which stops all but one process of each name, {step}"
     effect = "names are not unique" if horde.is_registry else "processes may not fail over"
+    uncounted = sorted({*missing, *(peer for _, peer in excluded)})
     verb = "doesn't count" if is_listed else "doesn't list"
     return Finding(
         "views-differ",
         f"The members of {horde.label} differ between nodes, so {effect}",
         f"{node} {verb} {joined(missing)}{' as alive' * is_listed}",
         tuple(sorted({name for pair in excluded or differing for name in pair})),
-        next_step=f"check the log of {joined(missing)}" if is_listed else step,
+        next_step=f"check the log of {joined(uncounted)}" if is_listed else step,
         short=f"The members of {horde.label} differ",
         short_step="" if is_listed or horde.is_registry else "call Horde.Cluster.set_members/2",
         subcode="horde-members-differ",

@@ -13,6 +13,7 @@ from typing import Final
 
 from cluster.analysis.percentages import format_percent
 from cluster.observe.polling.diagnoses import Diagnosis
+from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.view.format import counted, joined
 from cluster.observe.view.rings.ring_ranges import (
     fraction_with_different_owners,
@@ -172,20 +173,21 @@ def _check_inspectors_not_in_ring(
     if not names:
         return None
     node, members = next(iter(names.items()))
-    nodes = [other for other in names if names[other] == members]
     table = f"{RING_PREFIX}Elixir.{ring_name}"
     table = table if table in states[node].registered else f"{RING_PREFIX}{ring_name}"
-    calls = "; ".join(format_remove_node_call(table, member) for member in members)
+    steps: list[str] = []
+    for found, nodes in group_pairs((tuple(names[other]), other) for other in names).items():
+        calls = "; ".join(format_remove_node_call(table, member) for member in found)
+        steps.append(f"run {calls} on {', '.join(nodes)}")
     fraction = format_percent(sum(map(ownership_fractions(rings[node]).__getitem__, members)))
     return Finding(
         "queries-refused",
         f"Ring {ring_name} routes {fraction} of its keys to {joined(members)}",
         "the ring has added another masterless command",
-        tuple(nodes),
-        next_step=f"run {calls} on {', '.join(nodes)}",
+        tuple(names),
         subcode="ring-owner-inspector",
         link="ring",
-    )
+    ).with_steps(steps)
 
 
 def _check_ring_agreement(
