@@ -28,11 +28,13 @@ from cluster.observe.polling.findings import (
     FindingDebouncer,
     unknown_address_finding,
 )
+from cluster.observe.polling.hangs import with_hang_advice
 from cluster.observe.polling.latency import with_latency_check
 from cluster.observe.polling.locations import with_ip_aliases
 from cluster.observe.polling.passwords import Password
 from cluster.observe.polling.poll import Poll, PolledNode
 from cluster.observe.polling.poller import Endpoint, NodeClient, Peer, Poller, Reply, Schedule
+from cluster.observe.view.hang_step import CHECK_HUNG_SERVER
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
 from cluster.values.observer.evidence import Evidence
@@ -161,7 +163,7 @@ class PollingAdapter(ABC, Generic[Reply]):
         """Poll the cluster once."""
         responded = await self.poller.poll_due_endpoints()
         self._retry_with_renewed_password()
-        poll = await self.report(responded, every_us)
+        poll = with_hang_advice(await self.report(responded, every_us))
         logs = {
             self.name_of(e): e.connection_log
             for e in self.poller.endpoints
@@ -202,7 +204,10 @@ class PollingAdapter(ABC, Generic[Reply]):
         endpoints = [e for e in self.poller.endpoints if e.primary]
         if any(e.error is None for e in endpoints):
             return None
-        return min((e for e in endpoints if e.listed), key=lambda e: e.address).error
+        error = min((e for e in endpoints if e.listed), key=lambda e: e.address).error
+        if error is not None and error.kind == "timeout":
+            return PollError("timeout", f"{error.detail}; {CHECK_HUNG_SERVER}")
+        return error
 
     async def close(self) -> None:
         await self._certificates.close()

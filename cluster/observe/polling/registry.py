@@ -35,6 +35,7 @@ Each poll returns a `Poll`:
   `masterless status` might poll only once.
 - `silent` has a message for each member that couldn't be read, and `failures` has the kind of each
   of those failures. If no specified node can be read, the adapter's `failure` gives the reason.
+  The kind `timeout` puts the step in `cluster.observe.polling.hangs` before the adapter's advice.
 - `engine_info` is an `EngineInfo` that lists the figures that the system reports. Screens omit the others.
   Its `traits` declare how the system behaves.
 - `findings` has the problems. Each `Finding` has a code from `cluster.values.observer.findings`, a `subcode` for the

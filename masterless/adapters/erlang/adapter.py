@@ -28,11 +28,13 @@ from msgspec.structs import replace
 from cluster.client.network.routing import silence_causes
 from cluster.observe.polling.certificates import CertificateReader, with_certificate_checks
 from cluster.observe.polling.errors import UNRESPONSIVE, PollError, PollErrorKind
+from cluster.observe.polling.hangs import with_hang_advice
 from cluster.observe.polling.latency import with_latency_check
 from cluster.observe.polling.locations import with_ip_aliases
 from cluster.observe.polling.mesh import ErlangMesh
 from cluster.observe.polling.poll import EVERY_S, Poll, PolledState
 from cluster.observe.polling.registry import EngineError
+from cluster.observe.view.hang_step import CHECK_HUNG_SERVER
 from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import MemberState, NodeId
@@ -155,7 +157,7 @@ class ErlangAdapter:
         await self._fetch_node_name_suggestions()
         await self._application.refresh(self._members.nodes.values())
         logs = {n: m.connection_log for n, m in self._members.nodes.items() if not m.ended}
-        poll = with_certificate_checks(self._build_poll(every_us), logs)
+        poll = with_certificate_checks(with_hang_advice(self._build_poll(every_us)), logs)
         self._certificates.refresh(logs.values(), poll.at)
         working = (m for m in self._members.nodes.values() if not m.error_message)
         poll = with_latency_check(poll, {m.name: m.response_times_s for m in working})
@@ -402,8 +404,8 @@ class ErlangAdapter:
             causes = silence_causes()
             if self._options.transport.tls is not None and not first.connection:
                 causes = silence_causes("paused, hung or not using TLS")
-            detail = f"{first.name} {UNRESPONSIVE}: it is {causes}; try another node's name"
-            return PollError("timeout", detail)
+            advice = f"{CHECK_HUNG_SERVER}, or try another node's name"
+            return PollError("timeout", f"{first.name} {UNRESPONSIVE}: it is {causes}; {advice}")
         if self._other_names and not first.connection:
             names = ", ".join(self._other_names[:HOSTS_MAX])
             return PollError(first.failure_kind, f"{first.error_message}; epmd has {names}")

@@ -42,6 +42,7 @@ from cluster.observe.polling.passwords import Password
 from cluster.observe.polling.poll import DetailRow, Poll, PolledNode, PolledState
 from cluster.observe.polling.poller import LOOPBACK, Endpoint, Peer, Schedule
 from cluster.observe.view.format import duration, format_bytes
+from cluster.observe.view.hang_step import CHECK_HUNG_SERVER
 from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import NOBODY, Address, MemberState, NodeId
@@ -474,11 +475,12 @@ class EtcdAdapter(PollingAdapter[EtcdMember]):
                 return failure
             stopped = sorted(e.address for e in self._endpoints_with_error("refused"))
             advice = (
-                f"it is waiting for a quorum, or is {hang_causes()}; start {' and '.join(stopped)}"
+                f"it is waiting for a quorum, or is {hang_causes()}; {CHECK_HUNG_SERVER}; "
+                f"start {' and '.join(stopped)}"
                 if stopped
                 else "it is waiting for a quorum (start the other members), has a different cluster "
                 f"ID or a new peer address, is {hang_causes()}, or is not an etcd member; "
-                f"if no member responds at another address, {CHECK_PEER_URLS}"
+                f"{CHECK_HUNG_SERVER}; if no member responds at another address, {CHECK_PEER_URLS}"
             )
             return EtcdError(f"{hung.detail}: {advice}", "timeout")
         members = _polled_members(self.poller.endpoints)

@@ -376,15 +376,13 @@ class RedisAdapter(PollingAdapter[RedisServer]):
         return outage is not None and now - self._outage[1] < ELECTION_S * 1e6
 
     @property
-    def failure(self) -> RedisError | None:
+    def failure(self) -> PollError | None:
         """The failure of the first listed node, if no node can be polled."""
         error = super().failure
-        if not isinstance(error, RedisError):
-            return None
-        if error.kind == "timeout":
+        if error is not None and error.kind == "timeout":
             # Scripts expect the reason code `no-answer` here, not `hangs`.
-            return RedisError(error.detail, "other", error.subcode)
-        return error
+            return PollError("other", error.detail)
+        return error if isinstance(error, RedisError) else None
 
 
 def open_engine(scheme: str, location: str, _on_fact: object) -> RedisAdapter:

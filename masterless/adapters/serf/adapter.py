@@ -30,6 +30,7 @@ from cluster.observe.polling.errors import PollError
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.poll import LoggedFact, Poll, PolledNode
 from cluster.observe.polling.poller import Endpoint, Peer, Schedule
+from cluster.observe.view.hang_step import CHECK_HUNG_SERVER
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.observer.evidence import Evidence
 from cluster.values.observer.observed import SkippedCheck
@@ -198,7 +199,8 @@ class SerfAdapter(PollingAdapter[PolledNode]):
         errors = {e.address: e.error for e in self.poller.endpoints if e.listed}
         error = errors[min(errors)] if all(errors.values()) else None
         if error is not None and error.kind == "timeout":
-            return PollError("timeout", f"{error.detail}; try another member's address")
+            advice = f"{CHECK_HUNG_SERVER}, or try another member's address"
+            return PollError("timeout", f"{error.detail}; {advice}")
         return error
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from msgspec.structs import replace
@@ -57,9 +57,7 @@ def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
             steps[-1] += "; a member that has never started needs --initial-cluster-state existing"
             steps += IF_STARTED_AS_NEW
         if hung := poll.names_of(poll.down.intersection(poll.voters, poll.hung)):
-            steps.append(
-                f"if resuming doesn't help, check the log and peer certificate of {joined(hung)}"
-            )
+            steps.append(f"if resuming doesn't help, check the peer certificate of {joined(hung)}")
         finding = replace(
             finding.with_steps(steps),
             cause=finding.cause if restore else f"{finding.cause}; {poll.outage_text}",
@@ -132,11 +130,6 @@ def check_peer_links(poll: PollResult) -> Iterator[CandidateFinding]:
                 yield CandidateFinding(finding, SETTLE_US)
 
 
-def _advice_for_hung(names: Sequence[NodeId]) -> tuple[str, str]:
-    them = singular_or_plural(names, "it", "them")
-    return f"check the log of {joined(names)}", f"resume {them} if paused (kill -CONT)"
-
-
 def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report hung members. All requests hang if the leader or too many members are affected.
 
@@ -149,9 +142,8 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
     left = set(poll.voters) - poll.down - poll.hung
     one = len(names) == 1
     cause = with_verb(names, UNRESPONSIVE, "accept connections but do not respond")
-    check, resume = _advice_for_hung(names)
-    steps = [check, resume]
-    short_step = f"check the log of {joined(names, 1)}, or kill -CONT"
+    resume = f"resume {'it' if one else 'them'} if paused (kill -CONT)"
+    steps = [resume]
     is_serving = any(member.has_just_served_read(poll.at) for member in poll.answers.values())
     if is_serving or (len(left) >= poll.quorum_size and poll.leader not in poll.hung):
         rest = poll.names_of(poll.answers)
@@ -171,8 +163,7 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
             tuple(names),
             outlook=due,
             short_cause=short,
-            first_step=f"{check}, and {resume}",
-            short_step=short_step,
+            short_step="kill -CONT if paused",
             subcode="member-hung",
         ).with_steps(steps)
         if poll.hung.isdisjoint(poll.voters):
@@ -188,17 +179,15 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
             impact,
             cause,
             tuple(names),
-            short_step=short_step,
             subcode="majority-hung",
         ).with_steps(steps)
         if len(left) >= poll.quorum_size:
             short = f"the leader {joined(names)} does not respond"
             finding = replace(
-                finding.with_steps([f"if this lasts, {check}", resume]),
+                finding,
                 cause=f"{short}; the other members are electing a new leader",
                 short_cause=short,
                 outlook="The other members will elect a new leader within seconds",
-                short_step="",
                 subcode="leader-hung",
             )
         yield CandidateFinding(finding, ELECTION_US, report_at_once=True)

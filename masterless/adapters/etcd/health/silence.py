@@ -14,7 +14,7 @@ from masterless.adapters.etcd.health.poll_result import hang_causes
 
 def total_outage_finding(stopped: Sequence[NodeId], hung: Sequence[NodeId]) -> Finding:
     """Report that every member has either stopped or hangs."""
-    step = f"start {joined(stopped)}" if stopped else f"check the log of {joined(hung)}"
+    step = f"start {joined(stopped)}" if stopped else ""
     short = cause = ""
     if hung:
         short = f"{with_verb(hung, 'waits', 'wait')} for a quorum"

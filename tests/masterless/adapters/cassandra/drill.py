@@ -151,7 +151,7 @@ class Drill:
             )
             await self.record("two-down", 1, 2)
             await self._compare_unavailable(watcher, {host(3), host(4)})
-            assert finding.first_step == f"resume or restart {host(3)}, and start {host(4)}"
+            assert finding.first_step.endswith(f"resume or restart {host(3)}, and start {host(4)}")
             servers.processes[3].send_signal(signal.SIGCONT)
             servers.start(4)
             await asyncio.to_thread(servers.wait_for_clients, 4)

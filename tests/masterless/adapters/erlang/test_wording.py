@@ -385,7 +385,7 @@ ERRORS = {
     "not allowed": "n1@127.0.0.1 accepts only nodes on its allow list (net_kernel:allow), and masterless is not on that list",
     "busy": "n1@127.0.0.1 declined the connection for now; masterless will retry",
     "unknown status": "the server listening for n1@127.0.0.1 is not an Erlang node",
-    "no response": "n1@127.0.0.1 accepts connections but does not respond: it is paused or hung; try another node's name",
+    "no response": "n1@127.0.0.1 accepts connections but does not respond: it is paused or hung; check its log and its limits (open files, memory), or try another node's name",
     "process limit": "n1@127.0.0.1 closes new connections immediately: it is probably at its process limit (+P) or port limit (+Q); check its log",
     "oversized frame": "n1@127.0.0.1 sent an oversized message",
     "invalid term": "n1@127.0.0.1 sent an unreadable message (the Erlang term has an unknown tag (255))",

@@ -52,7 +52,7 @@ async def play(monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[Play]:
     [
         ("dead", "no-spare/member-down", "n3", ""),
         ("lost", "queries-refused/no-majority", "n2 n3", "n2 n3"),
-        ("nospace", "writes-refused/full-compact", "n2", ""),
+        ("nospace", "writes-refused/full-compact", "n1 n2 n3", ""),
     ],
 )
 async def test_first_finding_is_the_effect_on_clients(
@@ -86,12 +86,12 @@ async def test_dead_leader_is_replaced_and_the_gap_is_reported() -> None:
 @pytest.mark.slow
 async def test_hung_leader_blocks_all_clients_until_it_is_replaced() -> None:
     _, hung, replaced, two_hung = await scenarios.leader_hangs.run()
-    hung.expect("queries-refused/leader-hung", "n2", "log of n2")
+    hung.expect("queries-refused/leader-hung", "n2", "limits")
     assert (hung.poll.unsettled, hung.poll.failures) == (True, {N2: "timeout"})
-    replaced.expect("member-away/member-hung", "n2", "n1", "n3", "kill -CONT", "log of n2")
+    replaced.expect("member-away/member-hung", "n2", "n1", "n3", "kill -CONT", "limits")
     assert "kill -CONT" in "".join(line for line in replaced.home(80) if "Action needed" in line)
     assert "leader-changed/new-leader" in replaced.diagnoses
-    two_hung.expect("queries-refused/majority-hung", "n1 n2", "kill -CONT", "log of n1 and n2")
+    two_hung.expect("queries-refused/majority-hung", "n1 n2", "kill -CONT", "limits")
 
 
 @pytest.mark.slow
@@ -103,7 +103,7 @@ async def test_silent_leader_that_confirms_reads_blocks_only_its_own_clients(
     await cluster.look(1)
     cluster.paused = {AT_N2}
     await cluster.look(1, every=0.5)
-    cluster.observations[-1].expect("member-away/member-hung", "n2", "log of n2")
+    cluster.observations[-1].expect("member-away/member-hung", "n2", "limits")
 
 
 async def test_only_listed_member_that_hangs_is_a_timeout() -> None:
@@ -121,7 +121,7 @@ async def test_total_outage_with_a_late_member_is_polled_again() -> None:
 async def test_stopped_members_are_to_be_started_when_none_responds() -> None:
     seen = await scenarios.all_fail.last()
     seen.expect("queries-refused/all-silent", "n1 n2 n3", must_start="n2 n3")
-    assert re.findall(r"n\d", seen.finding.next_step) == [N2, N3]
+    assert [re.findall(r"n\d", step) for step in seen.finding.steps] == [[N1], [N2, N3]]
     assert seen.poll.failures == {N1: "timeout", N2: "refused", N3: "refused"}
     assert seen.failure is not None
     assert seen.failure.detail.startswith(seen.poll.silent[N1])

@@ -36,7 +36,9 @@ FINDINGS = {
         {
             "impact": "s2 accepts connections but does not respond",
             "cause": "its agent is paused or hung; peers report it as alive",
+            "next_step": "check the log and the limits (open files, memory) of s2",
             "short_cause": "its agent is paused or hung",
+            "short_step": "check the log and limits of s2",
         }
     ],
     "member needs a key": [
@@ -91,7 +93,7 @@ ERRORS = {
     "port closed": "no Serf agent responds at 127.0.0.1:PORT (Connection refused)",
     "invalid host": "no Serf agent responds at a..b:7 (invalid host name)",
     "HTTP server": "the server at 127.0.0.1:PORT is not a Serf agent; specify the agent's RPC port (7373)",
-    "no response": "127.0.0.1:PORT accepts connections but does not respond: its agent is paused or hung, or this is not its RPC port (7373); try another member's address",
+    "no response": "127.0.0.1:PORT accepts connections but does not respond: its agent is paused or hung, or this is not its RPC port (7373); check its log and its limits (open files, memory), or try another member's address",
     "no name": "the agent at 127.0.0.1:PORT does not report its name",
     "key missing": "the agent at 127.0.0.1:PORT requires an auth key; use --password-file FILE",
     "key wrong": "the agent at 127.0.0.1:PORT rejected the auth key; use --password-file FILE",

@@ -43,6 +43,7 @@ from cluster.observe.view.format import (
     singular_or_plural,
     with_verb,
 )
+from cluster.observe.view.hang_step import with_hang_step
 from cluster.observe.view.model import DEMO_LAUNCHERS, ClusterView, Launcher, NodeView
 from cluster.observe.wording.commands import (
     PLACEHOLDER,
@@ -110,13 +111,17 @@ def _with_next_step(assessment: Assessment, alarm: Finding) -> Finding:
             if names:
                 steps.append(f"{verb} {joined(names)}")
         return alarm.with_steps(steps)
-    is_explained = any(finding.alarm for finding in view.adapter_findings)
-    if alarm.subcode != "dead" or not assessment.is_external or is_explained:
+    if alarm.subcode != "dead" or not assessment.is_external:
         return alarm
-    # A stopped process, a paused one and a blocked link look alike from here.
-    first_step = f"check the process and the log of {joined(alarm.nodes)}"
-    steps = [first_step, "if the process is running, test the connection from a peer"]
-    return replace(alarm.with_steps(steps), first_step=first_step)
+    diagnosed = [finding for finding in view.adapter_findings if finding.alarm]
+    named = {name for finding in diagnosed for name in (*finding.nodes, *finding.also_down)}
+    hung = [n for n in alarm.nodes if n not in named and node_state(view, n, assessment.now).hung]
+    if not diagnosed and (silent := [name for name in alarm.nodes if name not in hung]):
+        # A stopped process, a paused one and a blocked link look alike from here.
+        first_step = f"check the process and the log of {joined(silent)}"
+        steps = [first_step, "if the process is running, test the connection from a peer"]
+        alarm = replace(alarm.with_steps(steps), first_step=first_step)
+    return with_hang_step(alarm, hung) if hung else alarm
 
 
 def member_state_text(state: str, names: list[NodeId], max_names: int | None = None) -> str:

@@ -108,7 +108,7 @@ async def test_failed_replica_has_a_state_and_a_next_step(
     cluster.failing = {7804: TimeoutError()} if is_hung else {}
     rewrite(cluster, "@17804 slave", "@17804 slave,fail")
     result = await cluster.look(0.2)
-    assert result.reasons[0].next_step.startswith(f"{step} r7804")
+    assert result.reasons[0].steps[is_hung].startswith(f"{step} r7804")
     assert ("dead" in "".join(reason.text for reason in result.reasons)) != is_hung
     lines = status_text(result)
     assert any(line.startswith(f"r7804  {state} ") and "FAIL by 5" in line for line in lines)
