@@ -4,11 +4,16 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from cluster.observe.fold.fold import fold
+from cluster.observe.health.findings import assess_health
 from cluster.observe.polling.hangs import with_hang_advice
-from cluster.observe.polling.poll import Poll
+from cluster.observe.polling.poll import Poll, PolledNode, PolledState
+from cluster.observe.sources.poll_facts import PollDiffer
 from cluster.observe.view.hang_step import with_hang_step
-from cluster.values.members import NodeId
+from cluster.observe.view.model import ClusterView
+from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding
+from masterless.adapters.serf.adapter import SerfAdapter
 
 A, B, STOPPED = NodeId("a"), NodeId("b"), NodeId("c")
 SYMPTOM = Finding("no-spare", "", nodes=(A,))
@@ -36,3 +41,12 @@ def test_every_hung_member_gets_the_step() -> None:
 def test_step_delays_no_rescue_of_data_and_changes_no_notice() -> None:
     findings = replace(OUTAGE, code="data-lost"), replace(SYMPTOM, alarm=False)
     assert advised(*findings) == findings
+
+
+def test_dead_member_gets_the_step_if_its_adapter_reports_nothing() -> None:
+    now = 1_700_000_000_000_000
+    opinions = {A: PolledState(MemberState.DEAD), B: PolledState(MemberState.ALIVE)}
+    rows = {B: PolledNode(B, opinions)}
+    poll = Poll(now, 1, rows, {A: "no response"}, SerfAdapter.info, failures={A: "timeout"})
+    (alarm,) = assess_health(fold(ClusterView(), PollDiffer(1).diff(poll)), now).alarms
+    assert alarm.steps == with_hang_step(SYMPTOM, [A]).steps

@@ -95,7 +95,9 @@ async def test_paused_node_is_reported_while_its_peers_are_connected(
 ) -> None:
     await inspector.settled()
     cluster.nodes[C4].running.clear()
-    (await inspector.finds("member-hung")).expect("member-away/member-hung", C4)
+    seen = await inspector.finds("member-hung")
+    seen.expect("member-away/member-hung", C4)
+    assert "open files" in seen.finding.steps[0]
     cluster.nodes[C4].running.set()
     await inspector.finds()
 

@@ -37,7 +37,7 @@ from tests.masterless.adapters.erlang.rabbitmq.recorded import (
     replay,
     replay_node,
 )
-from tests.masterless.adapters.erlang.scenarios import SLOW_SERVER
+from tests.masterless.adapters.erlang.scenarios import SLOW_SERVER, changed
 
 NO_MAJORITY = [("no-queue-majority", MQ2, MQ3), ("no-metadata-majority", MQ2, MQ3)]
 EXPECTED = {
@@ -581,3 +581,13 @@ async def test_full_queue_is_a_notice_and_only_consumers_count_as_served():
     assert (notice.subcode, notice.alarm) == ("rabbitmq-queue-full", False)
     assert "orders" in notice.impact
     assert "publishers" not in evidence_for(answers).service
+
+
+async def test_advice_for_a_memory_alarm_covers_every_broker_that_has_it():
+    answers = await replay("alarms")
+    broker = answers[MQ1].broker
+    alarms = type(broker.alarms)(alarm._replace(resource="memory") for alarm in broker.alarms)
+    findings = findings_for(changed(answers, MQ1, broker=broker._replace(alarms=alarms)))
+    (finding,) = (each for each in findings if each.subcode == "rabbitmq-memory-alarm")
+    assert finding.nodes == (MQ2, MQ3)
+    assert all(f"-n {name} memory_breakdown" in finding.next_step for name in finding.nodes)
