@@ -303,7 +303,8 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             elif name in pending:
                 reason = "the first poll has not finished"
             else:
-                reason = "no known HTTP address responds; add the address to the list"
+                advice = "add the address to the list, or check the node's log"
+                reason = f"no known HTTP address responds; {advice}"
             unread.setdefault(reason, []).append(name)
         for reason, names in unread.items():
             errors = (state.errors.get(name) for name in names)
