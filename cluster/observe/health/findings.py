@@ -20,7 +20,10 @@ from msgspec.structs import replace
 from cluster.observe.health.order import RANKS, RULES, rank_of, rule_for
 from cluster.observe.health.problems.clients import UNKNOWN_EFFECT, ClientEffect, client_effect
 from cluster.observe.health.problems.evidence import conclusions
-from cluster.observe.health.problems.nodes.absent_nodes import check_member_states
+from cluster.observe.health.problems.nodes.absent_nodes import (
+    check_member_states,
+    member_state_alarm,
+)
 from cluster.observe.health.rule import ClusterState, Rule
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment, assess
@@ -210,6 +213,8 @@ def run_health_checks(
         state = "UNVERIFIED" if unverified else "NOTICE"
     if not assessment.is_external:
         shown = _with_faults_before_good_news(shown)
+        headlines = [_without_explained_nodes(assessment, entry, shown) for entry in headlines]
+        shown = [_without_explained_nodes(assessment, entry, shown) for entry in shown]
     return HealthReport(
         findings=tuple(entry.finding for entry in alarms + notices),
         entries=tuple(shown or current),
@@ -290,6 +295,19 @@ def _headline(alarm: Entry, entries: Sequence[Entry], current: Sequence[Entry]) 
 def _with_faults_before_good_news(entries: list[Entry]) -> list[Entry]:
     first = next((n for n, entry in enumerate(entries) if entry.is_good_news), len(entries))
     return entries[:first] + sorted(entries[first:], key=lambda entry: not entry.is_fault)
+
+
+def _without_explained_nodes(assessment: Assessment, entry: Entry, shown: Sequence[Entry]) -> Entry:
+    """Limit an alarm about the state of members to those whose absence no other entry describes."""
+    if entry.rule.check is not check_member_states:
+        return entry
+    causes = (each.finding for each in shown if each.rule.explains & Symptom.ABSENCE)
+    explained = {name for cause in causes for name in cause.nodes}
+    names = [name for name in entry.finding.nodes if name not in explained]
+    if len(names) in (0, len(entry.finding.nodes)):
+        return entry
+    alarm = member_state_alarm(assessment, entry.finding.subcode, names)
+    return entry._replace(finding=replace(alarm, clients_served=entry.finding.clients_served))
 
 
 def _generic_entries(entries: Sequence[Entry]) -> list[Entry]:

@@ -151,7 +151,7 @@ def test_advice_for_a_running_node_that_refuses_connections_points_to_its_log() 
     cluster = cluster_after("kill")
     cluster.simulation.run(10)
     step = advice_steps(cluster.view_from(ALL), cluster.now)[0]
-    assert "If n1 is already running, check its log" in step.text
+    assert "already running or doesn't return, check its log" in step.text
 
 
 @pytest.mark.slow
@@ -163,9 +163,9 @@ def test_dead_node_has_one_printed_step_for_each_action(monkeypatch, capsys) -> 
     assert ("restart" in restart, "lost its disk" in lost, "forget" in forget) == (True,) * 3
     masterless.main(["status", "127.0.0.1:1"])
     bullets = [" ".join(text.split()) for text in capsys.readouterr().out.split("\n- ")[1:]]
-    assert len(bullets) == 5
-    assert bullets[:4] == steps[:-1]
-    assert bullets[4].startswith(forget)
+    assert len(bullets) == 3
+    assert bullets[:2] == steps[:-1]
+    assert bullets[2].startswith(forget)
 
 
 @pytest.mark.slow

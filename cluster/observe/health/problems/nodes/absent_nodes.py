@@ -8,9 +8,15 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.client.network.routing import silence_causes
-from cluster.observe.health.absences import absences_text, down_or_unreachable, known_absence
+from cluster.observe.health.absences import (
+    absences_text,
+    address_takers,
+    down_or_unreachable,
+    known_absence,
+)
 from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.problems.nodes.unread_nodes import nodes_with_failing_api
+from cluster.observe.health.problems.storage.discards import possible_rivals
 from cluster.observe.health.problems.voters import departed_voters
 from cluster.observe.health.rule import family
 from cluster.observe.health.statements import sorted_nodes
@@ -27,7 +33,13 @@ from cluster.observe.state.nodes.keepers import (
     nodes_with_corrupt_records,
     possible_holders,
 )
-from cluster.observe.state.nodes.liveness import has_exited, liveness
+from cluster.observe.state.nodes.liveness import (
+    announced_stops,
+    are_running,
+    are_stopped,
+    has_exited,
+    liveness,
+)
 from cluster.observe.state.nodes.node_states import node_state, node_states
 from cluster.observe.state.nodes.removal import will_be_removed
 from cluster.observe.state.nodes.service import is_waiting_to_join
@@ -64,39 +76,42 @@ UNHEALTHY_STATES: Final = frozenset(
 
 def check_member_states(assessment: Assessment) -> Iterator[Finding]:
     """Report the absent members, with one alarm for each state."""
+    for state, names in unhealthy_nodes_by_state(assessment.view, assessment.now).items():
+        if state != "refusing":  # That member is present, and `check_disks` reports it.
+            yield member_state_alarm(assessment, state, names)
+
+
+def member_state_alarm(assessment: Assessment, state: str, names: list[NodeId]) -> Finding:
     view, now = assessment.view, assessment.now
-    for state, names in unhealthy_nodes_by_state(view, now).items():
-        if state == "refusing":
-            continue  # The member is present, and `check_disks` reports it.
-        impact = member_state_text(state, names)
-        summary = short = member_state_text(state, names, max_names=5)
-        states = {name: node_state(view, name, now) for name in names}
-        labels = {n: silence_causes() if s.hung else s.label for n, s in states.items()}
-        might_run = any(s.diagnosis in ABSENT for s in states.values())
-        has_other_label = any(s.headline != s.word and s.word != "gone" for s in states.values())
-        if state == "removed" and not assessment.is_external:
-            # The node is still a member, whereas "is removed" would suggest `forget`.
-            labels |= {name: "down" for name, s in states.items() if s.headline == "removed"}
-            impact = absences_text(view, now, labels)
-        if state == "cut-off":
-            short = absences_text(view, now, labels)
-        elif has_other_label or (might_run and state == "dead"):
-            impact = summary = short = absences_text(view, now, labels)
-        elif might_run or any(known_absence(view, name) for name in names):
-            summary = short = absences_text(view, now, labels)
-        elif state == "removed":
-            summary = short = (
-                f"{with_verb(names, 'is', 'are')} still {down_or_unreachable(view, now, names)}"
-            )
-        alarm = Finding(
-            "member-away",
-            impact,
-            nodes=tuple(names),
-            subcode=state,
-            summary=summary,
-            short=short,
+    impact = member_state_text(state, names)
+    summary = short = member_state_text(state, names, max_names=5)
+    states = {name: node_state(view, name, now) for name in names}
+    labels = {n: silence_causes() if s.hung else s.label for n, s in states.items()}
+    might_run = any(s.diagnosis in ABSENT for s in states.values())
+    has_other_label = any(s.headline != s.word and s.word != "gone" for s in states.values())
+    if state == "removed" and not assessment.is_external:
+        # The node is still a member, whereas "is removed" would suggest `forget`.
+        labels |= {name: "down" for name, s in states.items() if s.headline == "removed"}
+        impact = absences_text(view, now, labels)
+    if state == "cut-off":
+        short = absences_text(view, now, labels)
+    elif has_other_label or (might_run and state == "dead"):
+        impact = summary = short = absences_text(view, now, labels)
+    elif might_run or any(known_absence(view, name) for name in names):
+        summary = short = absences_text(view, now, labels)
+    elif state == "removed":
+        summary = short = (
+            f"{with_verb(names, 'is', 'are')} still {down_or_unreachable(view, now, names)}"
         )
-        yield _with_next_step(assessment, alarm)
+    alarm = Finding(
+        "member-away",
+        impact,
+        nodes=tuple(names),
+        subcode=state,
+        summary=summary,
+        short=short,
+    )
+    return _with_next_step(assessment, alarm)
 
 
 def _with_next_step(assessment: Assessment, alarm: Finding) -> Finding:
@@ -159,23 +174,34 @@ def unhealthy_nodes_by_state(view: ClusterView, now: int) -> dict[str, list[Node
 def keeper_advice(case: Case) -> list[AdviceStep]:
     """Return the step that brings back the nodes that might have the only copies of keys."""
     assessment = case.assessment
-    view, keepers = assessment.view, assessment.keepers
+    view, taken = assessment.view, address_takers(assessment)
+    keepers = tuple(name for name in assessment.keepers if name not in taken)
     if not keepers or case.has_other_cluster:
         return []
     if view.launcher and view.nodes.keys() >= set(keepers):
         return list(_restart_advice(assessment, keepers))
+    if are_running(view, keepers, assessment.now):
+        text = f"Check the network between {joined(keepers, len(keepers))} and the other nodes."
+        return [AdviceStep(text, action="check-network", nodes=keepers)]
     directory = singular_or_plural(keepers, "its data directory", "their data directories")
     start = f"Start {joined(keepers, len(keepers))} with {directory}."
-    parts = [start, "If a node is already running, check its log and the network."]
-    shorter = (" ".join(parts), start, f"Start {joined(keepers)}.")
-    return [AdviceStep.of_parts(parts, shorter, "restart", keepers)]
+    text = start
+    if not are_stopped(view, keepers, assessment.now):
+        text += " If a node is already running, check its log and the network."
+    shorter = (text, start, f"Start {joined(keepers)}.")
+    return [AdviceStep(text, shorter, action="restart", nodes=keepers)]
 
 
 def absence_advice(case: Case) -> Iterator[AdviceStep]:
     """Yield advice on restoring the unavailable nodes, or on removing them permanently."""
+    assessment = case.assessment
+    taken = {} if case.has_other_cluster else address_takers(assessment)
+    for name, taker in taken.items():
+        step = f"To bring {name} back, start it with the same data directory at a new address"
+        text = f"{step}, because {taker} now uses its old one."
+        yield AdviceStep(text, action="move", nodes=[name])
     if not case.allows_usual_repairs:
         return
-    assessment = case.assessment
     view, keepers = assessment.view, assessment.keepers  # `keeper_advice` has their first step.
     states, reporting = node_states(view, assessment.now), assessment.membership.observers
     if hung := [name for name, state in states.items() if state.hung]:
@@ -187,7 +213,7 @@ def absence_advice(case: Case) -> Iterator[AdviceStep]:
         )
         yield AdviceStep.of_parts([check, resume], shorter, "resume", hung)
     if killed := [name for name in killed_in_demo(assessment) if name not in keepers]:
-        yield _restart_step(view, killed, view.launcher)
+        yield _restart_step(assessment, killed, view.launcher)
     explained = case.misconfigured.union(killed)
     unexplained = {name: state for name, state in states.items() if name not in explained}
     suspects = [n for n, s in unexplained.items() if s.word == "suspect" and n not in reporting]
@@ -197,9 +223,8 @@ def absence_advice(case: Case) -> Iterator[AdviceStep]:
     exited = [name for name in suspects if _restart_command(assessment, name)]
     if others := [name for name in suspects if name not in (*silent, *exited)]:
         parts = [
-            f"Check {joined(others, len(others))} with ps.",
+            f"Check {joined(others, len(others))} with ps, and restart a process that has exited.",
             f"If a process is paused, resume it with {resume_command(view, others)}.",
-            "If a process has exited, restart it.",
             "If a process is running, test the network.",
         ]
         shorter = (f"Check {joined(others)} with ps. {parts[-1]}",)
@@ -207,17 +232,21 @@ def absence_advice(case: Case) -> Iterator[AdviceStep]:
     down = [name for name, state in unexplained.items() if state.word in ("dead", "removed")]
     lost = [name for name in down if not states[name].is_separated and name not in hung]
     is_already_emptied = case.emptied.issuperset(lost)
-    to_restart = set(silent + exited + lost).difference(keepers)
+    to_restart = set(silent + exited + lost).difference(keepers, taken)
     to_restart.update(_irremovable_leavers(assessment))
     yield from _restart_advice(assessment, sorted_nodes(to_restart))
+    # A node that has announced its stop, or that keeps restarting, still has its host and its disk.
+    returning = announced_stops(view).union(case.crashing)
+    lost = [name for name in lost if name not in returning]
     lost += [name for name in keepers if name in states and states[name].word == "left"]
     if not lost:
         return
     if assessment.architecture != "masterless":
         yield from _replacement_advice_with_master(assessment, lost)
         return
-    if not is_already_emptied:
-        yield _empty_start_advice(assessment, lost)
+    # A member that has taken a lost node's address has replaced it.
+    if not is_already_emptied and (replaceable := [name for name in lost if name not in taken]):
+        yield _empty_start_advice(assessment, replaceable)
     yield _forget_advice(assessment, sorted_nodes(lost))
 
 
@@ -266,16 +295,18 @@ def _with_addresses(view: ClusterView, names: Sequence[NodeId]) -> str:
 
 def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[AdviceStep]:
     view = assessment.view
+    if _might_be_lone_rival(assessment, lost):
+        yield _rival_restart_step(assessment, lost[0])
+        return
     # The last report of a vanished host still counts for some seconds, and proves no stopped process.
     fading = assessment.membership.observers if is_inspected(view) and not view.launcher else ()
     if silent := [n for n in lost if assessment.diagnoses[n] == "silent" or n in fading]:
-        check = "Check the host and the network of"
-        full, brief = f"{check} {_with_addresses(view, silent)}.", f"{check} {joined(silent)}."
-        subject = singular_or_plural(silent, silent[0], "a node")
-        restart = f"If {subject} has stopped, restart it with the same data directory."
-        then = "Restart a stopped node with the same data directory. If it doesn't return, read its log."
-        shorter = (f"{full} {then}", f"{brief} {then}", brief)
-        yield AdviceStep.of_parts([full, restart, _log_step(silent)], shorter, "check-host", silent)
+        have = singular_or_plural(silent, "has", "have")
+        restart = f"restart {singular_or_plural(silent, 'it', 'each')} with the same data directory"
+        check = "Otherwise, check the host and the network."
+        text = f"If {_with_addresses(view, silent)} {have} stopped, {restart}. {check}"
+        shorter = (text, f"If {joined(silent)} {have} stopped, {restart}. {check}")
+        yield AdviceStep(text, shorter, action="check-host", nodes=silent)
     others = [name for name in lost if name not in silent]
     if exited := [name for name in others if _restart_command(assessment, name)]:
         command, names = _restart_command(assessment, exited[0]), _exited_nodes_of_up(assessment)
@@ -285,7 +316,30 @@ def _restart_advice(assessment: Assessment, lost: Sequence[NodeId]) -> Iterator[
         has_joined_by_hand = view.restart_commands and view.restart_commands.keys().isdisjoint(
             others
         )
-        yield _restart_step(view, others, "" if has_joined_by_hand else view.launcher)
+        yield _restart_step(assessment, others, "" if has_joined_by_hand else view.launcher)
+
+
+def _might_be_lone_rival(assessment: Assessment, lost: Sequence[NodeId]) -> bool:
+    """Return whether the only fault of a `failover` cluster is a node that might be a second master."""
+    if assessment.architecture != "failover" or assessment.view.launcher or assessment.is_split:
+        return False
+    is_alone = len(lost) == 1 and len(assessment.masters) == 1
+    return is_alone and list(lost) == list(assessment.down) == possible_rivals(assessment)
+
+
+def _rival_restart_step(assessment: Assessment, name: NodeId) -> AdviceStep:
+    (master,) = assessment.masters
+    condition = f"has stopped and its host can reach {master}"
+    step = (
+        "restart it with the same data directory. A second master might run there instead, so "
+        "another repair can discard writes."
+    )
+    text = f"If {_with_addresses(assessment.view, [name])} {condition}, {step}"
+    shorter = (text, f"If {name} {condition}, {step}")
+    at_risk = sorted_nodes(assessment.membership.observers) if name < master else [name]
+    return AdviceStep(
+        text, shorter, action="restart", nodes=[name], at_risk=at_risk, precedes_warnings=True
+    )
 
 
 def _restart_command(assessment: Assessment, name: NodeId) -> str:
@@ -316,11 +370,17 @@ def _exited_nodes_of_up(assessment: Assessment) -> Sequence[NodeId]:
     return sorted_nodes(exited)
 
 
-def _log_step(names: Sequence[NodeId]) -> str:
-    return f"If {singular_or_plural(names, names[0], 'a node')} doesn't return, read its log."
+def _if_restart_fails(assessment: Assessment, names: Sequence[NodeId]) -> list[str]:
+    """Return the sentence that follows a restart, unless the nodes have stopped cleanly."""
+    if announced_stops(assessment.view).issuperset(names):
+        return []
+    subject = singular_or_plural(names, "it", "a node")
+    if are_stopped(assessment.view, names, assessment.now):
+        return [f"If {subject} doesn't return, read its log."]
+    return [f"If {subject} is already running or doesn't return, check its log and the firewall."]
 
 
-def _restart_step(view: ClusterView, lost: Sequence[NodeId], launcher: Launcher) -> AdviceStep:
+def _restart_step(assessment: Assessment, lost: Sequence[NodeId], launcher: Launcher) -> AdviceStep:
     names = joined(lost, len(lost))
     shorter: tuple[str, ...] = ()
     later: list[str] = []
@@ -340,17 +400,18 @@ def _restart_step(view: ClusterView, lost: Sequence[NodeId], launcher: Launcher)
             )
             shorter = ("Restart `up` only if it has --data; otherwise, all data is deleted.",)
         case "":
-            names, log = _with_addresses(view, lost), _log_step(lost)
+            names, later = (
+                _with_addresses(assessment.view, lost),
+                _if_restart_fails(assessment, lost),
+            )
             step = f"restart {singular_or_plural(lost, 'it', 'each node')} with the same data directory"
-            subject = singular_or_plural(lost, lost[0], "a node")
-            later = [log, f"If {subject} is already running, check its log and the firewall."]
             restart = singular_or_plural(lost, "Restart", "Restart each of")
             shorter = (
-                f"{restart} {names} with the same data directory. {' '.join(later)}",
-                f"{restart} {joined(lost)} with the same data directory. {log}",
+                " ".join((f"{restart} {names} with the same data directory.", *later)),
+                f"{restart} {joined(lost)} with the same data directory.",
             )
-    parts = [f"To bring {names} back, {step}.", *later]
-    return AdviceStep.of_parts(parts, shorter, "restart", lost)
+    text = " ".join((f"To bring {names} back, {step}.", *later))
+    return AdviceStep(text, shorter, action="restart", nodes=lost)
 
 
 def _empty_start_advice(assessment: Assessment, lost: Sequence[NodeId]) -> AdviceStep:
@@ -408,9 +469,10 @@ def _replacement_advice_with_master(
         if len(assessment.nodes_with("stopped", *ABSENT)) > 1:
             parts.append(f"{condition}, first bring back every node that has its data.")
             text = "Once every node that has its data is back, start the lost node"
+        is_taken = not address_takers(assessment).keys().isdisjoint(lost)
         text += (
-            " with an empty data directory and the same name and options, on a host that can reach "
-            f"{joined(present)}."
+            " with an empty data directory and the same name and options, "
+            f"{'at a new address' if is_taken else 'on a host'} that can reach {joined(present)}."
         )
         if assessment.architecture == "failover":
             text += " Writes that no other node has are lost."
