@@ -8,6 +8,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.config import SECOND
+from cluster.observe.recording.stage_moments import walked_stages
+from cluster.observe.state.incident_accounts import account_of
 from cluster.observe.view.names import Action
 from cluster.observe.view.trouble import TroubleRow
 from tui.dashboard.feed import FactFeed
@@ -15,7 +17,7 @@ from tui.dashboard.pointer import LinkNavigator
 from tui.dashboard.state import DashboardState
 from tui.draw.frame import ScreenLink
 from tui.scene import Scene, StageSelection
-from tui.screens.overview.history_panel import RowKey, keyed_rows, position_of
+from tui.screens.overview.history_panel import RowKey, format_moment, keyed_rows, position_of
 
 NO_LIST: Final = "Only inspect keeps a history. Press 6 for the events."
 NO_MOMENT: Final = "This has no stages, and the dashboard has no picture of that time."
@@ -62,8 +64,13 @@ class HistoryList:
             end = row.ended or self._end_of_timeline()
             at = end if scene.frozen and scene.now < end else 0  # The view must know all stages.
             self._pointer.follow_link(ScreenLink("recovery", at=at))
-            stage = StageSelection(row.incident.began, None, row.incident)
+            stages = walked_stages(account_of(scene.view, scene.now, row.incident))
+            first = stages[0].name if stages else None
+            stage = StageSelection(row.incident.began, first, row.incident)
             self._state.selection = replace(self._state.selection, stage=stage)
+            self._state.show_notice(
+                f"The failure at {format_moment(scene, row.began)}. Esc returns."
+            )
         elif moment := self._moment_of(row):
             self._pointer.follow_link(ScreenLink("overview", at=moment))
         else:

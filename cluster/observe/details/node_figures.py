@@ -22,7 +22,6 @@ class NodeFigures(NamedTuple):
     """A figure that the node doesn't report is None."""
 
     address: str | None
-    """The address that clients use."""
     version: str | None
     uptime_us: int | None
     restarts: int | None
@@ -34,7 +33,7 @@ def node_figures(node: NodeView, now: int) -> NodeFigures:
     """Return a node's figures. A silent node keeps only those that time doesn't change."""
     usage = node.disk_usage if is_live(node, now) else None
     return NodeFigures(
-        address=known_address(node.window),
+        address=known_address(node.window, node.gossip),
         version=node.version or None,
         uptime_us=_uptime_us(node, now),
         restarts=node.restarts,
@@ -43,8 +42,10 @@ def node_figures(node: NodeView, now: int) -> NodeFigures:
     )
 
 
-def known_address(address: str) -> str | None:
-    return None if address in ("", UNKNOWN_ADDRESS) else address
+def known_address(client_address: str, peer_address: str) -> str | None:
+    """Return the address for clients. For an external node that isn't polled, only its peers know one."""
+    known = (each for each in (client_address, peer_address) if each not in ("", UNKNOWN_ADDRESS))
+    return next(known, None)
 
 
 def _uptime_us(node: NodeView, now: int) -> int | None:

@@ -27,7 +27,7 @@ class TroubledLink(NamedTuple):
 
 
 def troubled_links(view: ClusterView, now: int) -> list[TroubledLink]:
-    """Return each link once for each of its problems. A link to a stopped node isn't troubled."""
+    """Return each link with its most specific problem. A link to a stopped node isn't troubled."""
     found = [(source, target, "cut") for source, target in blocked_links(view)]
     if any(node.path_problems for node in view.nodes.values()):
         for kind, paths in reported_path_problems(assess(view, now)).items():
@@ -36,10 +36,12 @@ def troubled_links(view: ClusterView, now: int) -> list[TroubledLink]:
         if period.kind == "link":
             one, other = period.nodes
             found += (one, other, "unstable"), (other, one, "unstable")
-    links: dict[tuple[NodeId, NodeId, str], TroubledLink] = {}
+    problems: dict[tuple[NodeId, NodeId], str] = {}
     for source, target, problem in found:
-        if (target, source, problem) in links:
-            links[target, source, problem] = TroubledLink(target, source, problem, is_mutual=True)
-        else:
-            links[source, target, problem] = TroubledLink(source, target, problem, is_mutual=False)
+        problems.setdefault((source, target), problem)
+    links: dict[tuple[NodeId, NodeId], TroubledLink] = {}
+    for (source, target), problem in problems.items():
+        is_mutual = problems.get((target, source)) == problem
+        if not (is_mutual and (target, source) in links):
+            links[source, target] = TroubledLink(source, target, problem, is_mutual)
     return list(links.values())

@@ -77,7 +77,7 @@ class CopyPoller:
         return self.interval_s == LOCAL_INTERVAL_S
 
     def follow(self, key: str) -> None:
-        """Poll a key that the user has chosen, instead of the earlier key."""
+        """Poll a key that the user has chosen, instead of the earlier key. An empty key ends the polls."""
         self._switch_to(key)
         if not self._is_chosen:
             self._is_chosen = True
@@ -101,7 +101,8 @@ class CopyPoller:
         self._emit(KeyFollowed(key, replaces))
         if self._task is not None:
             self._task.cancel()
-        self._task = asyncio.create_task(self._poll_all_nodes(key), name="followed key")
+        if key:
+            self._task = asyncio.create_task(self._poll_all_nodes(key), name="followed key")
 
     def report(self, key: str, name: NodeId, held: ReplicaJson | None) -> None:
         """Report a node's record if it belongs to the followed key and has changed."""

@@ -212,7 +212,7 @@ class NodeStatus(Struct, frozen=True):
     @property
     def figures(self) -> NodeFigures:
         return NodeFigures(
-            address=known_address(self.window),
+            address=known_address(self.window, self.address),
             version=self.version,
             uptime_us=None if self.uptime_s is None else round(self.uptime_s * 1e6),
             restarts=self.restarts,

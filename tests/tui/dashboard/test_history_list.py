@@ -80,7 +80,7 @@ class Operator(SimulatedCluster):
 def test_earlier_incident_opens_its_stages_until_the_user_leaves() -> None:
     operator = Operator().run("kill n2", 3, "start n2", 3, "kill n3", 3)
     assert operator.press("H", "down", "enter").place == ("recovery", "n2")
-    assert "Rejoin" in operator.text()
+    assert operator.scene.stage.name == "silent"
     assert operator.press("left", "left").place == ("recovery", "n2")
     assert operator.press("r").scene.walk.incident.subject == "n2"
     assert operator.press("escape").place == ("recovery", "n2")
@@ -93,7 +93,7 @@ def test_incident_that_the_view_has_dropped_still_has_its_stages() -> None:
     operator = Operator().run(7)
     operator.rows += earlier.scene.trouble.rows
     assert operator.press("H", "enter").place == ("recovery", "n2")
-    assert "✓ Rejoin" in operator.text()
+    assert "✓ Suspect" in operator.text()
 
 
 def test_click_opens_the_moment_or_else_the_whole_text() -> None:
@@ -122,7 +122,9 @@ def test_every_row_is_reachable_with_its_whole_text() -> None:
 
 
 def test_escape_replaces_the_cards_with_the_table() -> None:
-    operator = Operator()
+    operator, observed = Operator(), []
+    operator.dashboard.keys.attach_observer(observed.append)
     operator.dashboard.keys.track_key("cart")
     assert "uptime" not in operator.text()
     assert "uptime" in operator.press("escape").text()
+    assert observed == ["cart", ""]

@@ -161,7 +161,7 @@ def _columns(
     elif has_counts:
         texts = (f"{row.failed_requests:,} failed" if row.failed_requests else "" for row in rows)
         columns.append(Column("", [(text, "bad") for text in texts], right=True))
-    return columns
+    return columns if has_headings else [column._replace(heading="") for column in columns]
 
 
 def _paint_rows(
@@ -171,13 +171,23 @@ def _paint_rows(
     x = paint_table(frame, box, columns, shrink_first_column=False, has_headings=has_headings)
     if has_headings:
         frame.text(x, box.y, "trouble", "muted")
-    labels = short_node_labels(scene)
     for y, (key, row) in enumerate(rows.items(), box.y + has_headings):
-        texts = [text for text in (row.text, row.short) if text]
-        texts.append(with_labels(texts[-1], labels))
-        text = first_fitting(texts, box.right - x) or fit_sentence(texts[-1], box.right - x)
+        text = _fitted_text(scene, row, box.right - x)
         frame.text(x, y, text, "muted" if row.began > scene.now else "")
         frame.add_hitbox(box.x, y, box.width, 1, key.target)
+
+
+def _fitted_text(scene: Scene, row: TroubleRow, width: int) -> str:
+    """Return the whole text, or the longer of its first clauses and its short form. Names are
+    shortened only if neither fits.
+    """
+    for labels in ({}, short_node_labels(scene)):
+        text, short = with_labels(row.text, labels), with_labels(row.short, labels)
+        clauses = fit_sentence(text, width)
+        whole = [first_fitting([short], width), "" if clauses.endswith("…") else clauses]
+        if any(whole):
+            return max(whole, key=text_width)
+    return fit_sentence(with_labels(row.short or row.text, short_node_labels(scene)), width)
 
 
 # --- the sheet ------------------------------------------------------------------------------------

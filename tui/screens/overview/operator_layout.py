@@ -17,8 +17,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.observe.state.incident_accounts import unresolved_incidents
 from cluster.observe.state.masters import architecture_of
-from cluster.observe.state.system import engine_info
+from cluster.observe.state.system import engine_info, reports_metric
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.explain.ring_state import ring_state
@@ -26,6 +27,7 @@ from tui.explain.stages import recent_incident
 from tui.scene import LABEL_WIDTH, Scene
 from tui.screens.external.picture import is_diagram_worth_showing, paint_cluster_panel
 from tui.screens.external.traffic import paint_links_panel
+from tui.screens.messages.sequence_traffic import paint_traffic_panel
 from tui.screens.overview.advice_panel import (
     advice_panel_height,
     current_steps,
@@ -55,6 +57,8 @@ _HISTORY_BESIDE_ADVICE_ROWS: Final = 5
 _PICTURE_ROWS_MAX: Final = 24
 _RING_MIN: Final = Box(0, 0, 24, 10)
 _DIAGRAM_WIDTH_MIN: Final = 30
+_DIAGRAM_ROWS: Final = 22
+"""Rows that the diagram of an external system needs for the names inside its ring."""
 _LABEL_WIDTH_MIN: Final = 5
 
 
@@ -113,11 +117,14 @@ def _main_panel(scene: Scene) -> _MainPanel:
             return _MainPanel(paint_diagnosis_panel, rows_min=10)
         return _MainPanel(paint_operator_messages, rows_min=7)
     if needs_operator(scene):
-        return _MainPanel(paint_diagnosis_panel, rows_min=9)
-    observed = scene.view.observed
-    if observed.links and not (observed.skipped_checks or observed.groups):
-        return _MainPanel(paint_links_panel, rows_min=6)
-    return _MainPanel(paint_diagnosis_panel, rows_min=6)
+        return _MainPanel(paint_diagnosis_panel, rows_min=9, rows=_DIAGRAM_ROWS)
+    observed, paint = scene.view.observed, paint_diagnosis_panel
+    if not (observed.skipped_checks or observed.groups):
+        if observed.links:
+            paint = paint_links_panel
+        elif reports_metric(scene.view, "messages"):
+            paint = paint_traffic_panel
+    return _MainPanel(paint, rows_min=6, rows=_DIAGRAM_ROWS)
 
 
 def _ring_painter(scene: Scene, *, has_key: bool) -> PanelPainter | None:
@@ -161,10 +168,11 @@ def _stack_lower_panels(scene: Scene, box: Box) -> list[PlacedPanel]:
 def _stack_in_one_frame(scene: Scene, main: _MainPanel, box: Box) -> list[PlacedPanel]:
     """Place the panels of a low window, each of whose top borders also closes the panel above."""
     lines = _step_lines(scene, box.width)
-    has_stages = recent_incident(scene) is not None
+    is_roomy = box.height >= main.rows_min + _LOWER_ROWS
+    has_stages = is_roomy or bool(unresolved_incidents(scene.view, scene.now))
     rest, recovery = box.split_bottom(2 + has_stages + max(1, len(lines)))
     spare = rest.height - main.rows_min
-    history_rows = max(_HISTORY_ROWS_MIN - 1, spare * 2 // 3)
+    history_rows = max(_HISTORY_ROWS_MIN - 1, spare // 2)
     top, history = rest.split_bottom(history_rows if history_rows <= spare else 0)
     panels: list[PlacedPanel] = [(partial(_paint_open, main.paint), top)]
     if history.height:

@@ -55,7 +55,7 @@ def operator_table_height(scene: Scene) -> int:
 
 
 def paint_operator_table(frame: Frame, scene: Scene, box: Box) -> None:
-    members = summarize_members(scene, max(LABEL_WIDTH, box.width // 4))
+    members = summarize_members(scene, max(LABEL_WIDTH, box.width // 4))._replace(is_roomy=True)
     names = [node.name for node in filtered_nodes(scene)]
     listed = _listed_names(members, names, box.height - _FRAME_ROWS)
     status, role = membership_status(scene)
