@@ -94,7 +94,7 @@ def test_an_outage_in_progress_is_the_latest_missed_probe() -> None:
 @slow
 @pytest.mark.parametrize("fault", ["still down", "wiped", "other node"])
 def test_a_serious_or_unrelated_incident_keeps_its_entry(fault) -> None:
-    cluster = WatchedCluster(Scenario("loss", 30, seed=2)).run_fault(15)
+    cluster = WatchedCluster(Scenario("loss", 30, seed=3)).run_fault(15)
     name = "n2" if fault == "other node" else "n4"
     cluster.do("pause" if fault == "other node" else "kill", name)
     cluster.simulation.run(12)
@@ -110,7 +110,7 @@ def test_a_serious_or_unrelated_incident_keeps_its_entry(fault) -> None:
 
 @slow
 def test_failures_at_an_unstable_node_are_no_outage_and_are_not_dismissed() -> None:
-    cluster = WatchedCluster(Scenario("one-way", 70, "n3")).run_fault(10)
+    cluster = WatchedCluster(Scenario("one-way", 70, "n3", seed=2)).run_fault(10)
     failing_s = 0
     for _ in range(50):
         cluster.watch(1)
