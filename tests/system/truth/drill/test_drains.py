@@ -60,7 +60,8 @@ def test_an_owner_that_has_copied_the_drained_replica_serves_its_side(hidden) ->
     cluster = cluster_after("split n2 n3", "drain n5")
     for view in views_of(cluster, *hidden):
         report = assess_health(view, cluster.now)
-        assert {report.effect.outcomes[name] for name in MAJORITY} == {"served"}
+        assert len(assess(view, cluster.now).side_of(NodeId("n1")).readable) == PARTITIONS
+        assert set(report.effect.writing) >= set(MAJORITY)
         assert "too-few-owners" not in {alarm.code for alarm in report.alarms}
         assert assess(view, cluster.now).side_of(NodeId("n1")).holders[2] == ("n1",)
     results = cluster.probe()
@@ -71,8 +72,7 @@ def test_an_open_dashboard_learns_that_the_owner_has_copied_the_replica() -> Non
     cluster = cluster_after("split n2 n3")
     cluster.world.after(2 * SECOND, lambda: cluster.do("drain", "n5"))
     view = cluster.dashboard(watched_s=15)
-    outcomes = assess_health(view, cluster.now).effect.outcomes
-    assert {outcomes[name] for name in MAJORITY} == {"served"}
+    assert len(assess(view, cluster.now).side_of(NodeId("n1")).readable) == PARTITIONS
 
 
 def test_an_owner_that_found_no_complete_replica_is_no_holder() -> None:
