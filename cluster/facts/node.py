@@ -8,6 +8,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
+from cluster.values.availability import Availability
 from cluster.values.faults import Direction, FaultKind
 from cluster.values.key_names import KeyName
 from cluster.values.link_evidence import LinkEvidence
@@ -195,6 +196,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """The node's tokens, secret and TLS. None for simulated nodes and earlier releases."""
     restarts: int | None = None
     """Number of earlier starts with this data directory. None for external systems and earlier releases."""
+    availability: Availability | None = None
+    """The requests that the node can't serve. None for external systems and earlier releases."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -310,6 +313,8 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     """Number of partitions in which the node has found a corrupt record that is not repaired yet."""
     protection: ProtectionState | None = None
     """The node's protections, as in `SnapshotTaken.protection`."""
+    availability: Availability | None = None
+    """The requests that the node can't serve, as in `SnapshotTaken.availability`."""
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):
@@ -542,6 +547,8 @@ class TransferWaited(Struct, frozen=True, array_like=True, tag="xfer.wait"):
     waiting_on: str
     has_full_copy: bool = False
     """The value of `TransferRow.has_full_copy`."""
+    awaited: tuple[NodeId, ...] = ()
+    """The value of `TransferRow.awaited`."""
 
 
 class TransferFinished(Struct, frozen=True, array_like=True, tag="xfer.done"):

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND, Config
 from cluster.facts.node import MessageDropped, NodeStarted, PulseReported, SnapshotTaken
+from cluster.node.availability import AvailabilityCheck
 from cluster.node.rooms.service import RoomService
 from cluster.node.streams.topics import Topics
 from cluster.protocol.effects import Records
@@ -59,6 +60,7 @@ class ReportSources(Struct, frozen=True):
     topics: Topics
     protocols: PeerProtocols
     lister: KeyLister
+    availability: AvailabilityCheck
 
 
 class NodeStatusReporter(Struct):
@@ -247,6 +249,7 @@ class NodeStatusReporter(Struct):
             refused_nodes=sources.protocols.refused_nodes(),
             unseen_members=sources.coordinator.reads.unseen_members(),
             damaged_partitions=self._count_damaged_partitions(),
+            availability=sources.availability.report(self.measured),
             version=VERSION,
             restarts=self.restarts,
             founders=self.config.architecture.founders,
@@ -329,6 +332,7 @@ class NodeStatusReporter(Struct):
             refused_nodes=sources.protocols.refused_nodes(),
             unseen_members=sources.coordinator.reads.unseen_members(),
             damaged_partitions=self._count_damaged_partitions(),
+            availability=sources.availability.report(self.measured),
         )
         out.emit(report)
         out.options_warning = ""

@@ -431,6 +431,8 @@ class ProcessMeasured(Struct, frozen=True):
     """Number of commits to the data directory so far, or 0 if the driver doesn't count them."""
     path_problems: tuple[PathProblem, ...] = ()
     """Peers for which only some of this node's traffic gets through."""
+    blocked_ports: tuple[PathProblem, ...] = ()
+    """The value of `Availability.blocked_ports`."""
     disk_full: bool = False
     """Whether `disk_error` reports a full disk."""
     disk_cause: str = ""

@@ -330,6 +330,10 @@ class TransferRow(Struct, frozen=True, array_like=True):
     """Whether the node has merged a complete replica, and only waits for absent members. It then
     serves the partition's stored keys, but can't confirm that a key is missing.
     """
+    awaited: tuple[NodeId, ...] = ()
+    """The absent owners, if the transfer waits for nothing else. A read then counts the node's
+    response like that of a fallback node.
+    """
 
 
 LossState = Literal["unreachable", "returning", "lost"]
@@ -403,6 +407,8 @@ class DrainRow(Struct, frozen=True, array_like=True):
     hints: int
     """Number of hints that the node still stores for other members."""
     waiting_on: str
+    awaited: tuple[NodeId, ...] = ()
+    """The absent owners without which some partitions can't be handed over."""
 
 
 ReportedFigure = Literal[
@@ -661,6 +667,10 @@ class RoomCode(Struct, frozen=True, array_like=True, gc=False):
     blocked_count: int = 0
     moving_count: int = 0
     """Number of running rooms that still have to move, or to store their state on new replicas."""
+    awaited: tuple[NodeId, ...] | None = None
+    """The absent replicas that the blocked rooms wait for. It is empty if a recorded loss blocks them,
+    and None for earlier releases.
+    """
 
 
 class RoomCounts(Struct, frozen=True, array_like=True, gc=False):

@@ -20,7 +20,7 @@ from cluster.protocol.outbox import Outbox
 from cluster.protocol.records.versions import Versions, has_value
 from cluster.protocol.store.operations import DataRequest, OpenOperations, Operation
 from cluster.values.members import MemberState, NodeId
-from cluster.values.snapshot import VotingState
+from cluster.values.snapshot import FollowedMaster, VotingState
 
 FAILOVER_CONDITIONS_PROTOCOL: Final = 17
 """The first protocol whose `failover` master evaluates a condition. An older master returns 501."""
@@ -45,13 +45,20 @@ class ForwardedRequests:
             reason = f"{self._out.name} is not the master"
             self.refuse(op, "not the master", reason)
             return
-        claim = self._members.claims.get(master)
-        if claim is None or claim.state > MemberState.SUSPECT:
-            dead_reason = f"the master, {master}, is marked as {claim.label}" if claim else ""
-            self.refuse(op, "no master", dead_reason or "no master is known")
+        if reason := self.describe_missing_master(master):
+            self.refuse(op, "no master", reason)
             return
         op.relayed_to = master
         self._operations.send(op, master, Relay(op.number, self._supported_by(master, op.request)))
+
+    def describe_missing_master(self, master: NodeId) -> str:
+        """Return why no request is forwarded to this master, or an empty string."""
+        claim = self._members.claims.get(master)
+        if claim is None:
+            return "no master is known"
+        if claim.state > MemberState.SUSPECT:
+            return f"the master, {master}, is marked as {claim.label}"
+        return ""
 
     def _supported_by(self, master: NodeId, request: DataRequest) -> DataRequest:
         """Return a request in a form that the master accepts. Under `failover`, a condition comes only
@@ -133,6 +140,17 @@ class ForwardingPolicy:
 
     def stores_vote(self) -> bool:
         return False
+
+    def rule(self) -> FollowedMaster:
+        raise NotImplementedError
+
+    def obstacle(self, unreachable: frozenset[NodeId]) -> str:
+        rule = self.rule()
+        if rule.leads:
+            return ""
+        if rule.master in unreachable:
+            return f"it gets no response from the master, {rule.master}"
+        return self._relays.describe_missing_master(rule.master)
 
     def peer_lost(self, name: NodeId) -> None:
         self._relays.on_peer_lost(name)

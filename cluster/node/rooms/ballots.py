@@ -32,7 +32,7 @@ from cluster.protocol.membership.membership import Membership
 from cluster.protocol.records.room_records import Acceptance, Fence
 from cluster.protocol.store.placement import Placement
 from cluster.protocol.store.reads import Reads
-from cluster.values.members import LEFT
+from cluster.values.members import LEFT, NodeId
 from cluster.values.rooms import Token
 from cluster.values.voters import StrictQuorum, Voters, VoterSets
 
@@ -69,6 +69,13 @@ class RoomVoters:
         if self._reads.is_lost(partition):
             return _PARTITION_LOST
         return self._look_up(partition, previous)[1]
+
+    def awaited_voters(self, partition: int, previous: VoterSets) -> list[NodeId]:
+        """Return the unreachable voters of that quorum, unless their return wouldn't be enough."""
+        if self._reads.is_lost(partition):
+            return []
+        voters = self.quorum(partition, previous).voters
+        return [voter for voter in voters if not self._homes.is_reachable(voter)]
 
     def _look_up(self, partition: int, previous: VoterSets) -> tuple[StrictQuorum, str]:
         if self._cached_view != self._homes.cache_key:

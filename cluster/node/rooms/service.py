@@ -437,6 +437,12 @@ class RoomService:
             return self.claims.describe_shortage(room)
         return self.runner.describe_shortage(process)
 
+    def _awaited_voters(self, room: str) -> list[NodeId]:
+        """Return the nodes that a room with a shortage waits for."""
+        process = self.running_processes.get(room)
+        previous = self.claims.open[room].lacks_majority_of if process is None else process.voters
+        return self.runner.voters.awaited_voters(self.homes.partition_of_room(room), previous or ())
+
     def _is_running(self, process: RoomProcess) -> bool:
         return self.running_processes.get(process.name) is process
 
@@ -718,6 +724,9 @@ class RoomService:
             blocked=tuple(blocked[:LISTED_ROOMS_MAX]),
             blocked_count=len(blocked),
             moving_count=self.handoffs.pending_count + len(self._outdated_voters),
+            awaited=tuple(
+                sorted({name for room in blocked for name in self._awaited_voters(room)})
+            ),
         )
 
     def take_metrics(self) -> RoomCounts:

@@ -302,14 +302,14 @@ KINDS: Final[dict[type[Struct], FactHandlers]] = dict((
     _handler_entry(
         MasterChosen,
         log_lines.describe_master_chosen,
-        update_node=lambda node, _, p: replace(
-            node, rule=replace(node.rule, master=p.master, term=p.term)
+        update_node=lambda node, _, p: row.apply_master_change(
+            node, replace(node.rule, master=p.master, term=p.term)
         ),
     ),
     _handler_entry(
         TermBegan,
         log_lines.describe_term_began,
-        update_node=lambda node, _, p: replace(node, rule=FollowedMaster(node.name, p.term, leads=True)),
+        update_node=lambda node, _, p: row.apply_master_change(node, FollowedMaster(node.name, p.term, leads=True)),
         update_view=ViewDraft.update_masters,
     ),
     _handler_entry(

@@ -44,7 +44,7 @@ from cluster.observe.state.data.placement import partitions_by_node
 from cluster.observe.view.model import SAMPLES_US, Belief, NodeView, Sample
 from cluster.observe.view.trace import message_counts_by_family
 from cluster.values.members import MemberState, NodeId
-from cluster.values.snapshot import HintCount, TransferRow, TreeComparison
+from cluster.values.snapshot import FollowedMaster, HintCount, TransferRow, TreeComparison
 
 OTHER_SECRETS_MAX: Final = 64
 RING_SETTLED_US: Final = 2_000_000
@@ -123,6 +123,7 @@ def _with_reported_state(
         unseen_members=report.unseen_members,
         damaged_partitions=report.damaged_partitions,
         rejoin_wait=report.rejoin_wait,
+        availability=report.availability,
     )
 
 
@@ -327,6 +328,12 @@ def apply_ring_change(node: NodeView, fact: Fact, payload: RingChanged) -> NodeV
     )
 
 
+def apply_master_change(node: NodeView, rule: FollowedMaster) -> NodeView:
+    """Return the row with another master, and without the failures that it reported before."""
+    availability = node.availability and node.availability.without_failures()
+    return replace(node, rule=rule, availability=availability)
+
+
 def apply_partition_received(node: NodeView, _: Fact, payload: PartitionFilled) -> NodeView:
     if payload.lost_partitions and node.lost_partitions is not None:
         node = replace(node, lost_partitions=payload.lost_partitions)
@@ -355,7 +362,8 @@ def apply_transfer_progress(node: NodeView, _: Fact, payload: TransferEvent) -> 
     old = node.transfers.get(partition)
     if old is None:
         old = TransferRow(partition, "queued", NodeId(""), (), 0, 0, 0, 0, None, "")
-    old = replace(old, has_full_copy=isinstance(payload, TransferWaited) and payload.has_full_copy)
+    wait = payload if isinstance(payload, TransferWaited) else TransferWaited(partition, "")
+    old = replace(old, has_full_copy=wait.has_full_copy, awaited=wait.awaited)
     idle = replace(old, source=NodeId(""), rate=0, eta_us=None)
     match payload:
         case TransferStarted():

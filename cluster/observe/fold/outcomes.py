@@ -14,7 +14,9 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.log import IncidentLog
 from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import Incident, StageName
-from cluster.observe.state.assessment import NO_PARTITIONS, Assessment, Partitions
+from cluster.observe.state.access import NO_PARTITIONS
+from cluster.observe.state.assessment import Assessment
+from cluster.protocol.store.access import Partitions
 from cluster.values.members import NodeId
 
 _RESTORING_STAGES: Final[tuple[StageName, ...]] = ("rebuilt", "one view")

@@ -8,20 +8,20 @@ it is serving and has the partition's earlier data. An owner isn't a holder whil
 partition, or after it started the partition empty because no replica was reachable. The exception is
 an owner that has merged a complete replica, if its side has no other holder.
 
-Reads and writes are assessed at the default quorums, by the rules of `cluster.protocol.store` and
-`cluster.node.masters`. An external system has its own rules, so only its adapter can report an outage.
+Reads and writes are assessed at the default quorums, from the nodes' reports (`access`). An external
+system has its own rules, so only its adapter can report an outage.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from functools import lru_cache
-from typing import Final, Literal, NamedTuple
+from typing import Final
 
 from msgspec import Struct
 
 from cluster.analysis.incidents.model import Incident
 from cluster.config import ArchitectureName
+from cluster.observe.state.access import NO_PARTITIONS, Group, Limit, Service, all_partitions
 from cluster.observe.state.data.coverage import (
     Holders,
     failed_nodes,
@@ -56,18 +56,16 @@ from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK, Diagnosis, diagnose_nodes, slow_nodes
 from cluster.observe.state.nodes.keepers import absent_keepers
 from cluster.observe.state.nodes.service import accepts_requests
-from cluster.observe.state.reachability import can_requests_time_out, nodes_without_master
+from cluster.observe.state.reachability import can_requests_time_out
 from cluster.observe.state.system import engine_info, is_inspected
 from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.view.own_writes import OwnWrite, unrepaired_losses
+from cluster.protocol.store.access import Partitions
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
 
-Service = Literal["writes", "no-quorum", "no-master"]
-Partitions = frozenset[int]
-NO_PARTITIONS: Final[Partitions] = frozenset()
 JOIN_US: Final = 3_000_000
 """Microseconds within which a node normally finds its peers."""
 
@@ -92,14 +90,24 @@ class Side(Struct, frozen=True, kw_only=True):
     """Whether a node of this side accepts writes in place of an absent owner."""
     is_impaired: bool
     """Whether requests can time out even for readable and writable partitions."""
-    without_master: tuple[NodeId, ...]
-    """The nodes through which every request fails, although their side has a master."""
+    limits: dict[NodeId, Limit]
+    """The nodes that serve less than the side, for example because they can't query a peer."""
     is_emptied: bool
     """Whether this side has lost its data."""
     is_new_cluster: bool = False
     """Whether this side answers every read from disks that started empty."""
     blocked_keys: int = 0
     """Number of keys that the master rejects, because a corrupt record might be the latest."""
+
+    def serves_reads(self, partitions: int) -> bool:
+        """Return whether every node of the side can read all of the ring's partitions."""
+        is_limited = any(each.unreadable for each in self.limits.values())
+        return len(self.readable) == partitions and not is_limited
+
+    def serves_writes(self, partitions: int) -> bool:
+        """Return whether every node of the side can write all of the ring's partitions."""
+        is_limited = any(each.unwritable for each in self.limits.values())
+        return len(self.writable) == partitions and not is_limited
 
 
 class Assessment(Struct, frozen=True, kw_only=True):
@@ -200,14 +208,14 @@ class Assessment(Struct, frozen=True, kw_only=True):
     def is_fully_served(self) -> bool:
         """Whether every side can read and write every partition."""
         total = len(self.replicas)
-        return self.accepts_every_write and all(len(side.readable) == total for side in self.sides)
+        return self.accepts_every_write and all(side.serves_reads(total) for side in self.sides)
 
     @property
     def accepts_every_write(self) -> bool:
         """Whether every side accepts writes to every partition."""
         total = len(self.replicas)
         return bool(self.sides) and all(
-            len(side.writable) == total and not side.is_impaired for side in self.sides
+            side.serves_writes(total) and not side.is_impaired for side in self.sides
         )
 
     @property
@@ -221,6 +229,11 @@ class Assessment(Struct, frozen=True, kw_only=True):
             for side in self.sides
         )
         return total - min(counts, default=0)
+
+    @property
+    def limits(self) -> dict[NodeId, Limit]:
+        """The nodes that serve less than their sides."""
+        return {name: limit for side in self.sides for name, limit in side.limits.items()}
 
     @property
     def below_quorum(self) -> int:
@@ -297,7 +310,7 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     inferred = NO_PARTITIONS.union(*stranded.values()) - reported
     has_lost_every_disk = is_every_disk_emptied(view)
     if has_lost_every_disk and ring is not None:
-        inferred = _all_partitions(ring.partitions)
+        inferred = all_partitions(ring.partitions)
 
     groups = serving_groups(view.nodes, membership)
     sides = [_assess_side(view, now, nodes, inferred) for nodes in groups]
@@ -306,7 +319,7 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     replicas = replicas_on_best_side(view.nodes, membership, now, inferred)
     wanted = wanted_replicas(view.nodes, ring)
     divided = _divided_partitions(sides)
-    unreadable = _all_partitions(len(replicas))
+    unreadable = all_partitions(len(replicas))
     for side in sides:
         unreadable -= side.readable
 
@@ -390,25 +403,12 @@ def _count_lost_and_unconfirmed_writes(view: ClusterView) -> tuple[int, int]:
     return view.load.lost, view.load.unanswered
 
 
-@lru_cache(maxsize=8)
-def _all_partitions(count: int) -> Partitions:
-    return frozenset(range(count))
-
-
 @lru_cache(maxsize=16)
 def _partitions_without_holder(replicas: tuple[int, ...]) -> Partitions:
     return frozenset(partition for partition, count in enumerate(replicas) if not count)
 
 
 # --- one side ------------------------------------------------------------------------------------
-
-
-class _Access(NamedTuple):
-    """The partitions that clients can read and write through one side."""
-
-    readable: Partitions = NO_PARTITIONS
-    writable: Partitions = NO_PARTITIONS
-    has_fallback: bool = False
 
 
 def _assess_side(
@@ -421,22 +421,18 @@ def _assess_side(
     if ring is not None and architecture_of(view) == "masterless" and engine_info(view) is None:
         storing = storing.intersection(ring.members)  # A drained node has left the ring.
         storing = storing.intersection(name for name in nodes if accepts_requests(view.nodes[name]))
-    service = _service(view, storing, master)
     unread = frozenset(name for name in nodes if diagnoses[name] == "unread")
-
-    def access_without(absent: frozenset[NodeId]) -> tuple[Holders, _Access]:
-        if ring is None:
-            return (), _Access()
-        present = tuple(name for name in nodes if name not in absent)
-        holders = partition_holders(view.nodes, ring, present, started_empty)
-        if architecture_of(view) == "masterless":
-            service = _service(view, storing - absent, master)
-            return holders, _quorum_access(view, ring, nodes, holders, service)
-        return holders, _master_access(view, ring, holders, storing - absent, nodes, master)
-
-    holders, access = access_without(frozenset())
+    holders = partition_holders(view.nodes, ring, nodes, started_empty) if ring else ()
+    group = Group(view, nodes, ring, holders, storing, master)
+    service, access = group.service(), group.access()
     # A launcher knows the faults of its nodes, even of those that it doesn't read.
-    depends_on_unread = bool(unread) and is_inspected(view) and access_without(unread)[1] != access
+    depends_on_unread = bool(unread) and is_inspected(view) and group.depends_on(unread)
+    limits = {name: each for name, each in group.limits(now, access).items() if name not in unread}
+    # Other nodes forward writes to a limited node, and one worker delays all requests of `primary`.
+    is_limit_shared = architecture_of(view) == "masterless" and any(
+        each.unwritable for each in limits.values()
+    )
+    is_limit_shared |= architecture_of(view) == "primary" and master in limits
 
     is_emptied = all(view.nodes[name].emptied for name in nodes)
     is_new = is_emptied and all(view.nodes[name].beliefs.keys() <= set(nodes) for name in nodes)
@@ -453,17 +449,23 @@ def _assess_side(
         readable=access.readable,
         writable=access.writable,
         depends_on_unread=depends_on_unread,
-        has_fallback=access.has_fallback,
-        is_impaired=can_requests_time_out(
-            view, now, nodes=nodes, ring=ring, holders=holders, master=master
-        ),
-        without_master=tuple(
-            n for n in nodes_without_master(view, nodes, master) if n not in unread
-        ),
+        has_fallback=service == "writes" and _has_fallback(view, ring, nodes),
+        is_impaired=is_limit_shared or can_requests_time_out(view, now, nodes, ring),
+        limits=limits,
         is_emptied=is_emptied,
         is_new_cluster=is_new and service == "writes",
         blocked_keys=_count_blocked_keys(view, master),
     )
+
+
+def _has_fallback(view: ClusterView, ring: RingTable | None, nodes: tuple[NodeId, ...]) -> bool:
+    """Return whether a partition has an absent owner, and a node of the side that doesn't own it."""
+    if ring is None or architecture_of(view) != "masterless" or engine_info(view) is not None:
+        return False
+    present = {index for index, name in enumerate(ring.members) if name in nodes}
+    if len(present) == len(ring.members):
+        return False
+    return any(set(owners) - present and present - set(owners) for owners in ring.owners)
 
 
 def _count_blocked_keys(view: ClusterView, master: NodeId | None) -> int:
@@ -477,115 +479,6 @@ def _master_among(view: ClusterView, now: int, nodes: tuple[NodeId, ...]) -> Nod
     """Return the node that acts as master. If several do, return the one with the latest term."""
     masters = [name for name in acting_masters(view, now) if name in nodes]
     return max(masters, key=lambda name: view.nodes[name].rule.term, default=None)
-
-
-def _service(view: ClusterView, storing: frozenset[NodeId], master: NodeId | None) -> Service:
-    """Return whether a side accepts writes. `storing` has its nodes whose disks accept them."""
-    architecture = architecture_of(view)
-    quorum, _ = write_and_read_quorums(view)
-    if architecture == "masterless":
-        return "writes" if len(storing) >= quorum else "no-quorum"
-    if architecture == "majority" and _count_founders(view, storing) < quorum:
-        return "no-quorum"
-    if master is None:
-        return "no-master"
-    return "writes"
-
-
-def _count_founders(view: ClusterView, nodes: frozenset[NodeId]) -> int:
-    """Count the nodes that can be part of a majority. Earlier releases report no founders."""
-    count = 0
-    for name in nodes:
-        voting = view.nodes[name].voting
-        if voting is None or name in voting.founders:
-            count += 1
-    return count
-
-
-_ACCESS: Final = IdentityCache[_Access](32)
-
-
-def _quorum_access(
-    view: ClusterView,
-    ring: RingTable,
-    nodes: tuple[NodeId, ...],
-    holders: Holders,
-    service: Service,
-) -> _Access:
-    """Apply the rules of sloppy quorums.
-
-    A write needs any W nodes. A read needs R responses, one of them from a holder. An owner that is
-    still receiving the partition doesn't count, unless its transfer waits only for an absent node.
-    Fallback nodes replace only absent owners.
-    """
-    _, read_quorum = write_and_read_quorums(view)
-    stalled = tuple(
-        partition
-        for name in nodes
-        for partition in _stalled_partitions(view.nodes[name], nodes)
-        if partition < len(holders) and name not in holders[partition]
-    )
-
-    def compute() -> _Access:
-        present = {index for index, name in enumerate(ring.members) if name in nodes}
-        readable: set[int] = set()
-        has_fallback = False
-        for partition, owners in enumerate(ring.owners):
-            owners_present = len(present.intersection(owners))
-            fallbacks = len(present) - owners_present
-            if fallbacks and owners_present < len(owners):
-                has_fallback = True
-            counted_fallbacks = min(fallbacks, max(0, read_quorum - owners_present))
-            responses = len(holders[partition]) + counted_fallbacks + stalled.count(partition)
-            if holders[partition] and responses >= read_quorum:
-                readable.add(partition)
-        if service != "writes":
-            return _Access(frozenset(readable))
-        has_fallback = has_fallback and engine_info(view) is None
-        return _Access(frozenset(readable), _all_partitions(ring.partitions), has_fallback)
-
-    return _ACCESS.get_for_all((ring, holders), (nodes, read_quorum, service, stalled), compute)
-
-
-def _stalled_partitions(node: NodeView, side: tuple[NodeId, ...]) -> Iterator[int]:
-    """Yield the partitions whose transfer to a node waits, and has an owner outside the side."""
-    rings = [ring for ring in (node.ring, node.previous_ring) if ring is not None]
-    for partition in node.filling_partitions if node.transfers else ():
-        row = node.transfers.get(partition)
-        owners = {
-            ring.members[index]
-            for ring in rings
-            if partition < len(ring.owners)
-            for index in ring.owners[partition]
-        }
-        if row is not None and row.state == "waiting" and not owners.issubset(side):
-            yield partition
-
-
-def _master_access(
-    view: ClusterView,
-    ring: RingTable,
-    holders: Holders,
-    storing: frozenset[NodeId],
-    nodes: tuple[NodeId, ...],
-    master: NodeId | None,
-) -> _Access:
-    """Apply the rules of an architecture with a master. No node replaces an absent owner."""
-    if _service(view, frozenset(nodes), master) != "writes":
-        return _Access()
-    readable = _all_partitions(ring.partitions) - _partitions_without_holder(
-        tuple(map(len, holders))
-    )
-    if _service(view, storing, master) != "writes":
-        return _Access(readable)
-    if architecture_of(view) == "majority":  # The master's own disk is only one of the votes.
-        return _Access(readable, _all_partitions(ring.partitions))
-    owned = partitions_by_node(ring)
-    writable = NO_PARTITIONS
-    for name in storing:
-        if architecture_of(view) == "primary" or name == master:
-            writable |= owned.get(name, NO_PARTITIONS)
-    return _Access(readable, writable)
 
 
 # --- the health of partitions --------------------------------------------------------------------

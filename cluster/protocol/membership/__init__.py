@@ -27,8 +27,9 @@ The detector can be wrong, so a mistake must be cheap. A dead member keeps its p
 still refute its death. Only a node that sees a majority of the members removes a dead member, which
 makes `cluster.protocol.store` copy that member's partitions to other nodes.
 
-The other modules guard against operational accidents, and you can skip them at first. `identity`
-keeps clusters apart, `protocols` refuses old versions, `founders` compares the lists of voters,
+The other modules guard against operational accidents, and you can skip them at first. `link_checks`
+finds the broken links that indirect probes hide, `identity` keeps clusters apart,
+`protocols` refuses old versions, `founders` compares the lists of voters,
 `option_votes` compares the architectures, `option_changes` refuses the changes that would lose keys,
 `disks` detects replaced data directories, `moves` keeps a
 copy of a directory from replacing its running node, `vouchers` decides whether a restarted node

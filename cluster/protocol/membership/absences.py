@@ -25,12 +25,11 @@ def absent_holders(members: Membership) -> list[NodeId]:
 
 
 def stopped_keepers(members: Membership) -> list[NodeId]:
-    """Return the absent members if one of them is off the ring with its data, because it stopped
-    during a drain or left under an earlier release. The ring shows all other absences.
+    """Return the absent members that are off the ring with their data, because they stopped during a
+    drain or left under an earlier release. The ring shows all other absences.
     """
     absent = absent_holders(members)
-    claims = (members.claims[name] for name in absent)
-    return absent if any(map(_is_off_ring_with_data, claims)) else []
+    return [name for name in absent if _is_off_ring_with_data(members.claims[name])]
 
 
 def off_ring_keepers(members: Membership) -> list[Claim]:

@@ -129,9 +129,9 @@ class Admission:
         """Return the absent members that might have the only copies of keys."""
         if self._out.config.architecture.kind != "masterless":
             return ()
-        if self._members.is_waiting:
+        if self._members.is_waiting or stopped_keepers(self._members):
             return tuple(absent_holders(self._members))
-        return tuple(stopped_keepers(self._members))
+        return ()
 
     def describe_wait(self) -> str:
         """Return the reason why this node serves no requests, or an empty string."""

@@ -23,6 +23,7 @@ from msgspec import Struct, field
 from cluster.config import MembershipConfig
 from cluster.facts.envelope import FactId
 from cluster.facts.node import ProbeMissed
+from cluster.protocol.membership.link_checks import CHECK_NUMBER, LinkChecks
 from cluster.protocol.membership.membership import Membership
 from cluster.protocol.messages import Ack, Gossip, Nack, Ping, PingReq
 from cluster.protocol.outbox import Outbox
@@ -80,6 +81,7 @@ class Prober:
         self._running: dict[NodeId, int] = {}
         """Number of the probe in progress for each member."""
         self._proxy_pings: dict[int, IndirectPing] = {}
+        self.link_checks = LinkChecks(out, config, members, self.probe)
 
     def tick(self) -> None:
         """Probe the next member in the round, and schedule the next probe."""
@@ -158,15 +160,14 @@ class Prober:
 
     def on_ping(self, ping: Ping, sender: NodeId, source: Address) -> None:
         """Acknowledge a ping, unless it is meant for a node that previously had this address."""
-        if ping.target == self._members.me:
-            self._members.record_disk_commit_count(sender, ping.commits)
-            ack = Ack(
-                ping.number,
-                ping.target,
-                self._members.disks.commits,
-                self.filled_ring(),
-            )
-            self._out.send(sender, source, "datagram", ack, piggyback_bytes=PIGGYBACK_BYTES_MAX)
+        if ping.target != self._members.me:
+            return
+        if ping.number == CHECK_NUMBER:
+            self.link_checks.respond(sender)
+            return
+        self._members.record_disk_commit_count(sender, ping.commits)
+        ack = Ack(ping.number, ping.target, self._members.disks.commits, self.filled_ring())
+        self._out.send(sender, source, "datagram", ack, piggyback_bytes=PIGGYBACK_BYTES_MAX)
 
     def on_ping_req(self, request: PingReq, sender: NodeId) -> None:
         """Ping a member on behalf of a node that can't reach it."""
@@ -205,6 +206,8 @@ class Prober:
         another node, forward the response to that node instead.
         """
         self._members.record_disk_commit_count(sender, ack.commits)
+        if sender == ack.target:
+            self.link_checks.end_check(sender)
         proxied = self._pop_indirect_ping(ack.number)
         if proxied is not None:
             self._send_to_requester(proxied, Ack(proxied.number, ack.target))
@@ -220,6 +223,7 @@ class Prober:
             self._members.record_round_trip(ack.target, self._out.now - probe.started)
         else:
             self._members.record_contact(ack.target, probe.epoch)
+            self.link_checks.on_indirect_ack(ack.target, probe.epoch)
 
     def _remove_probe(self, probe: Probe) -> None:
         del self._probes[probe.number]

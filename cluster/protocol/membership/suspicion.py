@@ -90,6 +90,8 @@ class Suspicions:
         self._active: dict[NodeId, _Suspicion] = {}
         self.refused_at: dict[NodeId, int] = {}
         """Time at which each member last refused a connection."""
+        self.silent_peers: set[NodeId] = set()
+        """Live members that don't respond over their direct link. `LinkChecks` maintains this set."""
         self.reported_dead: dict[NodeId, tuple[int, int, int]] = {}
         """For each member, the precedence of the suspect record that stands for a peer's "dead"."""
 

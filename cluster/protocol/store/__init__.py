@@ -31,7 +31,7 @@ might have missed a write, the cluster records the loss (`losses`, `unread_holde
 `corrupt_copies`). A node that stops keeps its partitions (`stop`).
 
 `policy` and `conditions` connect the store to the architectures that have a master. `listing` serves
-the pages from which a client builds a list of keys.
+the pages from which a client builds a list of keys. `access` finds the partitions that have a quorum.
 
 docs/contributing/read-the-code.md follows a write, a read and a hint through this package.
 

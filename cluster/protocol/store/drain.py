@@ -385,7 +385,15 @@ class Drain:
         if not waiting_on:
             waiting_on = self.rooms()
         done = self._done and not waiting_on
-        self._progress = DrainRow(self._leaving, done, len(blockers), hints, waiting_on)
+        awaited = tuple(sorted({name for p in partitions for name in self._awaited_owners(p)}))
+        self._progress = DrainRow(self._leaving, done, len(blockers), hints, waiting_on, awaited)
+
+    def _awaited_owners(self, partition: int) -> list[NodeId]:
+        """Return the absent owners of a partition, if the other owners are no write quorum."""
+        owners = self._placement.ring.owners[partition]
+        absent = [name for name in owners if not self._members.is_alive(name)]
+        needed = min(self._config.data.write_quorum, len(owners))
+        return absent if len(owners) - len(absent) < needed else []
 
     def _handoff_wait_reason(self, partition: int) -> str:
         """Return the reason that a partition can't be handed over yet. Return an empty string if
@@ -400,9 +408,8 @@ class Drain:
                 return f"{name} to use the same ring"
             if partition in owner.receiving:
                 return f"{name} to receive partition {partition}"
-        if len(live) < min(self._config.data.write_quorum, len(owners)):
-            down_owner = next(n for n in owners if n not in live)
-            return f"{down_owner} to return"
+        if awaited := self._awaited_owners(partition):
+            return f"{awaited[0]} to return"
         if not self._records.keys(partition):
             return ""
         if partition not in self._fetched_by:

@@ -69,6 +69,12 @@ class Policy(Protocol):
         """
         ...
 
+    def obstacle(self, unreachable: frozenset[NodeId]) -> str:
+        """Return why no admitted operation can succeed, or an empty string. `unreachable` has the
+        live members that don't respond to this node.
+        """
+        ...
+
     def expired(self, op: Operation) -> None:
         """Finish a client operation that timed out after this policy took it over from the
         coordinator.
@@ -146,6 +152,10 @@ class Masterless:
     def admit_operation(self, op: Operation) -> bool:
         del op
         return True
+
+    def obstacle(self, unreachable: frozenset[NodeId]) -> str:
+        del unreachable
+        return ""
 
     def expired(self, op: Operation) -> None:
         raise AssertionError(f"operation {op.number} was not executed")

@@ -7,6 +7,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from cluster.config import SECOND, DataConfig
+from cluster.facts.node import TransferWaited
 from cluster.protocol.membership.membership import Membership
 from cluster.protocol.outbox import Outbox
 from cluster.protocol.store.placement import Placement
@@ -104,6 +105,8 @@ class PartitionTransfer(Struct):
     waiting_on: str = ""
     waited: int = 0
     """Number of consecutive attempts that were blocked by the condition in `waiting_on`."""
+    reported_wait: TransferWaited | None = None
+    """The latest report of a wait."""
     retry_at: int = 0
     """Earliest time of the next attempt, in microseconds."""
     holders: dict[NodeId, DiskIds] = field(default_factory=dict[NodeId, DiskIds])
@@ -150,7 +153,7 @@ class PartitionTransfer(Struct):
         remaining_keys = max(0, progress.total - progress.keys)
         return remaining_keys * (progress.size // progress.keys) * SECOND // rate
 
-    def status_row(self, now: int, sources_needed: int, *, has_full_copy: bool) -> TransferRow:
+    def status_row(self, now: int, sources_needed: int, wait: TransferWaited) -> TransferRow:
         return TransferRow(
             partition=self.partition,
             state=self.state,
@@ -162,7 +165,8 @@ class PartitionTransfer(Struct):
             rate=self.bytes_per_second(now),
             eta_us=self.eta_us(now),
             waiting_on=self.waiting_on,
-            has_full_copy=has_full_copy,
+            has_full_copy=wait.has_full_copy,
+            awaited=wait.awaited,
         )
 
 
@@ -247,6 +251,13 @@ class SourceSelector:
         fetched_from = transfer.merged | transfer.incomplete_sources
         is_fetched = fetched_from.issuperset(self._members.peers(MemberState.SUSPECT))
         return is_fetched and not self.unfetched_draining_nodes(transfer)
+
+    def awaited_owners(self, transfer: PartitionTransfer) -> tuple[NodeId, ...]:
+        """Return the absent owners, if they are all that a transfer still waits for."""
+        if not self.has_fetched_all_live_members(transfer):
+            return ()
+        owners = self._placement.ring.owners[transfer.partition]
+        return tuple(name for name in owners if not self._members.is_alive_or_suspect(name))
 
     def count_owners_with_new_disks(self, partition: int) -> int:
         """Count the owners of a partition that may have lost their data at the same time as this

@@ -64,11 +64,12 @@ from cluster.protocol.records.versions import (
     merge,
     was_ever_written,
 )
+from cluster.protocol.store.access import count_read_responses
 from cluster.protocol.store.operations import OpenOperations, Operation
 from cluster.protocol.store.placement import Placement
 from cluster.protocol.store.replica import Replica
 from cluster.values.key_names import format_key, name_to_report
-from cluster.values.members import ALIVE, NOBODY, SUSPECT, NodeId
+from cluster.values.members import NOBODY, NodeId
 
 NOT_KNOWN: Final = "not known"
 """Error code of a request that found no record of a key, but has no evidence that none exists."""
@@ -210,21 +211,15 @@ class Reads:
         return op.primaries >= op.quorum or self._count_quorum_responses(op) >= op.quorum
 
     def _count_quorum_responses(self, op: Operation) -> int:
-        """Return the number of responses that count towards the read quorum.
-
-        A fallback node counts only in place of an owner that is dead or suspected. If the owners
-        are merely slow, two fallback nodes without the key could otherwise hide a key that every
-        owner has. Fallback nodes also don't count until one owner has responded, unless all owners
-        are dead.
-        """
         if len(op.done) == op.primaries:
             return op.primaries
         owners = self._placement.ring.owners[op.partition]
-        states = [self._members.state(o) for o in owners if o not in op.waiting_owners]
-        alive = states.count(ALIVE)
-        if not op.primaries and alive + states.count(SUSPECT):
-            return 0
-        return op.primaries + min(len(op.done) - op.primaries, max(0, op.quorum - alive))
+        return count_read_responses(
+            op.quorum,
+            primaries=op.primaries,
+            others=len(op.done) - op.primaries,
+            owner_states=[self._members.state(o) for o in owners if o not in op.waiting_owners],
+        )
 
     def _decide_next_step(self, op: Operation) -> None:
         """Decide the next step of a read. If enough replicas have responded, finish the read.

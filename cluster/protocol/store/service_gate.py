@@ -53,6 +53,10 @@ class ServiceGate:
             self._out.count_error("keys", refusal.error, request.key)
         self._operations.send_response(reply_to, refusal)
 
+    def describe_outage(self) -> str:
+        """Return why requests are rejected, or an empty string while they are only postponed."""
+        return "" if self._is_decision_near else self._options.error()
+
     def refusal(self, advice: str) -> Refusal:
         return Refusal(503, "wrong options", f"{self._reason()}. {advice}")
 

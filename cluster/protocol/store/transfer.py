@@ -375,8 +375,16 @@ class Transfers:
     def status_rows(self) -> tuple[TransferRow, ...]:
         now, needed = self._out.now, self._selector.count_sources_wanted()
         return tuple(
-            transfer.status_row(now, needed, has_full_copy=self.has_full_copy(partition))
-            for partition, transfer in sorted(self._transfers.items())
+            transfer.status_row(now, needed, self._describe_wait(transfer))
+            for _, transfer in sorted(self._transfers.items())
+        )
+
+    def _describe_wait(self, transfer: PartitionTransfer) -> TransferWaited:
+        return TransferWaited(
+            transfer.partition,
+            transfer.waiting_on,
+            self.has_full_copy(transfer.partition),
+            self._selector.awaited_owners(transfer),
         )
 
     def _remove_transfer(self, partition: int) -> None:
@@ -530,9 +538,12 @@ class Transfers:
         transfer.waited += 1
         delay = min(transfer.waited, RETRIES_MAX) * self._config.transfer_retry_us
         transfer.retry_at = self._out.now + delay
-        if transfer.waited == WAITS_BEFORE_REPORT:
-            partition = transfer.partition
-            self._out.emit(TransferWaited(partition, reason, self.has_full_copy(partition)))
+        if transfer.waited < WAITS_BEFORE_REPORT:
+            return
+        wait = self._describe_wait(transfer)
+        if transfer.waited == WAITS_BEFORE_REPORT or wait != transfer.reported_wait:
+            transfer.reported_wait = wait
+            self._out.emit(wait)
 
     def _request_page(self, transfer: PartitionTransfer) -> None:
         self._number += 1

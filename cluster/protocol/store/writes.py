@@ -88,9 +88,7 @@ class Writes:
             self._operations.finish(op, Refusal(503, "no quorum", detail), "not written")
             return
         if local_target is None and strict is None and not op.reply_to.is_forwarded_write:
-            # Try live nodes before suspected nodes.
-            live_first = sorted(targets, key=lambda t: not self._members.is_alive(t.node))
-            op.candidates = deque(t.node for t in live_first)
+            op.candidates = deque(sorted((t.node for t in targets), key=self._might_not_respond))
             self._forward(op, request)
             return
         reachable = len(targets)
@@ -113,6 +111,9 @@ class Writes:
             if target.node != local_target.node:
                 self._send(op, target)
         self._hint_remaining_owners(op, targets)
+
+    def _might_not_respond(self, node: NodeId) -> bool:
+        return not self._members.is_alive(node) or node in self._members.suspicions.silent_peers
 
     def _add_voters(
         self, targets: tuple[WriteTarget, ...], strict: StrictQuorum
@@ -293,7 +294,8 @@ class Writes:
         if unresponsive_node in op.replaced:
             return
         op.replaced.add(unresponsive_node)
-        for node in self._placement.fallback_nodes(op.partition):
+        fallbacks = self._placement.fallback_nodes(op.partition)
+        for node in sorted(fallbacks, key=self._might_not_respond):
             if node not in op.asked and node != self._out.name:
                 self._send(op, WriteTarget(node, hint_target))
                 return

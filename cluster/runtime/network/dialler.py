@@ -94,6 +94,18 @@ class Dialler:
                     attempt.cancel()
                 return
 
+    async def is_port_open(self, peer: PeerLink) -> bool:
+        """Return whether a peer accepts a connection, which is closed without sending anything."""
+        host, port = parse_address(peer.address) or ("", 0)
+        loop = asyncio.get_running_loop()
+        try:
+            async with asyncio.timeout(DIAL_TIMEOUT_S):
+                transport, _ = await loop.create_connection(asyncio.Protocol, host, port)
+        except OSError:
+            return False
+        transport.close()
+        return True
+
     async def _attempt_connection(self, peer: PeerLink) -> FramedStream:
         """Connect to a peer. Retry once if `restart_stalled_connect` cancels the first attempt."""
         first = asyncio.get_running_loop().create_task(self._connect(peer))

@@ -10,7 +10,8 @@ On an encrypted connection, the handshake ends with a `Hello` in each direction,
 the names of both nodes. A packet is then sent only if it is meant for the node at the other end.
 
 A node also dials every probed peer that sends datagrams but has no connection, so that
-`ReachabilityDetector` detects a blocked TCP port before a client's request fails.
+`ReachabilityDetector` detects a blocked TCP port before a client's request fails. A connection from the
+peer would hide that its port is blocked, so the node then tests the port separately.
 """
 
 from __future__ import annotations
@@ -56,6 +57,8 @@ MISSED_US: Final = SECOND
 """Response delay after which an outgoing connection is closed if the peer opens a new one."""
 CHECK_AGAIN_US: Final = 500_000
 """Pause after a failed dial before the next dial that only checks whether TCP passes."""
+PORT_CHECK_US: Final = 3 * SECOND
+"""Interval between the tests of a peer's open port, while only the peer has connected."""
 IDENTIFY_TIMEOUT_S: Final = 10.0
 """Seconds within which an incoming connection must identify itself as a node or a client."""
 STREAMS_MAX: Final = 1_024
@@ -259,14 +262,25 @@ class PeerLinks:
 
     def _probe_tcp_connectivity(self, name: NodeId, address: Address) -> None:
         """Test whether TCP works to a peer that is reachable over UDP, by opening a connection. Do
-        nothing if a connection exists or was attempted recently.
+        nothing if this node has a connection of its own, or has attempted one recently.
         """
         peer = self._peers.get(address) or self._new_peer_link(address)
-        if peer is None or peer.stream is not None or peer.dialling or address == self._own_address:
+        if peer is None or peer.dialled or peer.dialling or address == self._own_address:
             return
-        if clock.now() >= peer.not_before + CHECK_AGAIN_US:
-            peer.name = name
-            self._dial(peer, is_probe=True)
+        now = clock.now()
+        if peer.stream is None:
+            if now >= peer.not_before + CHECK_AGAIN_US:
+                peer.name = name
+                self._dial(peer, is_probe=True)
+        elif now >= peer.port_check_at and not self._closing:
+            peer.port_check_at = now + PORT_CHECK_US
+            self._dials.spawn(self._check_port(peer))
+
+    async def _check_port(self, peer: PeerLink) -> None:
+        is_open, now = await self._dialler.is_port_open(peer), clock.now()
+        self._reachability.record_port_check(peer.name, now, is_open=is_open)
+        if not is_open:
+            peer.port_check_at = now + DIAL_AGAIN_US
 
     def _on_dial_succeeded(
         self, peer: PeerLink, stream: FramedStream, received_frames: list[memoryview]
@@ -276,6 +290,7 @@ class PeerLinks:
             self._on_dial_failed(peer, "closed")
             return
         self._monitor.watch_connection(stream, peer)
+        self._reachability.record_port_check(peer.name, clock.now(), is_open=True)
         peer.replace_stream(stream, outgoing=True)
         cut = self._faults.is_cut(peer.name, peer.address, "out")
         for framed in peer.take_queued_frames(stream.peer_name):

@@ -32,6 +32,7 @@ class PeerLink:
         "heard",
         "name",
         "not_before",
+        "port_check_at",
         "queue",
         "redials_left",
         "stream",
@@ -50,6 +51,8 @@ class PeerLink:
         """Whether a frame has arrived since the last periodic check."""
         self.not_before = 0
         """Earliest time for the next connection attempt after a failure."""
+        self.port_check_at = 0
+        """Earliest time for the next test of the peer's port, while only the peer has connected."""
         self.redials_left = 0
         """Number of connection attempts that may still follow the loss of a working connection."""
         self.queue: list[tuple[bytes, NodeId]] = []

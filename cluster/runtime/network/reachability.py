@@ -62,6 +62,8 @@ class _PathFailures:
     tcp: _FailureStreak = field(default_factory=_FailureStreak)
     udp: _FailureStreak = field(default_factory=_FailureStreak)
     stalls: _FailureStreak = field(default_factory=_FailureStreak)
+    port: _FailureStreak = field(default_factory=_FailureStreak)
+    """Failed connections to the peer while its own connection works."""
     tcp_error: str = ""
     stalled_bytes: int = 0
     """Size of the smallest segment that stalled in the current series."""
@@ -118,9 +120,27 @@ class ReachabilityDetector:
         if (path := self._paths.get(peer)) is not None:
             path.udp.clear()
             path.stalls.clear()
+            path.port.clear()
             if path.datagram_seen:
                 path.datagram_seen, path.tcp_error = False, error
                 path.tcp.record_failure(now)
+
+    def record_port_check(self, peer: NodeId, now: int, *, is_open: bool) -> None:
+        """Record whether a peer's TCP port has accepted a connection, just after its datagram."""
+        if (path := self._paths.get(peer)) is None:
+            return
+        if is_open:
+            path.port.clear()
+        else:
+            path.port.record_failure(now)
+
+    def blocked_ports(self, now: int) -> tuple[PathProblem, ...]:
+        """Return the peers whose TCP port is blocked, although a connection from them works."""
+        return tuple(
+            PathProblem(peer, "tcp-blocked", now - path.port.first_at, path.port.count, "timeout")
+            for peer, path in self._paths.items()
+            if path.port.is_conclusive(TCP_FAILURES_MIN, now)
+        )
 
     def record_stalled_write(
         self, peer: NodeId, segment_bytes: int, connected_at: int, now: int

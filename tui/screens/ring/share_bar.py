@@ -12,7 +12,8 @@ from collections.abc import Sequence
 from itertools import accumulate, pairwise
 from typing import Final, NamedTuple
 
-from cluster.observe.state.assessment import NO_PARTITIONS, assess
+from cluster.observe.state.access import NO_PARTITIONS
+from cluster.observe.state.assessment import assess
 from cluster.observe.state.data.placement import RingDiff
 from cluster.observe.view.glyphs import SETS
 from cluster.values.members import NodeId

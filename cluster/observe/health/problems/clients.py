@@ -1,18 +1,17 @@
 """Decides whether requests work. Every finding and every output takes that from `client_effect`.
 
-The outcome for a node follows from the assessment of its side, so an idle cluster has one too.
+The outcome for a node follows from its own report and from its side, so an idle cluster has one too.
 Measured failures overrule it. Measured successes refute only that all writes fail, because they cover
 only some keys, and a workload that retries on other nodes hides the failures of one node.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, Literal, NamedTuple
 
 from cluster.analysis.percentages import format_percent
 from cluster.config import SECOND
-from cluster.observe.health.problems.connectivity.network import nodes_without_tcp_quorum
 from cluster.observe.health.refusals import (
     SPAN_US,
     MeasuredFailures,
@@ -95,6 +94,7 @@ class _Evidence(NamedTuple):
 UNKNOWN_EFFECT: Final = ClientEffect("unknown")
 _SOME_WRITES_FAIL: Final = "Some writes fail"
 _WRITES_CAN_FAIL: Final = "Writes can fail"
+_MISSING_KEYS_FAIL: Final = ", but some reads of missing keys fail"
 _EFFECTS: Final = IdentityCache[ClientEffect](8)
 _RATE_CODES: Final = {"some-fail": "few-answered", "some-nodes-fail": "client-answers"}
 """The effects that don't say how many requests fail, and the codes of the findings that do."""
@@ -162,16 +162,15 @@ def _decide_effect(assessment: Assessment, evidence: _Evidence) -> ClientEffect:
     # A node that has found no peer serves requests only if it has made itself master.
     blocked = [name for name in assessment.unjoined if name not in assessment.masters]
     outcomes: dict[NodeId, Outcome] = dict.fromkeys(blocked, "failing")
-    unconnected = nodes_without_tcp_quorum(assessment)
     writing: list[NodeId] = []
     for side in assessment.sides:
         predicted = _predict(assessment, side)
         is_certain = not (side.is_impaired or side.depends_on_unread or side.blocked_keys)
         for name in (name for name in side.nodes if name not in unread):
-            outcomes[name] = predicted
+            limit = side.limits.get(name)
+            outcomes[name] = predicted if limit is None else "failing"
             if (
-                name in side.without_master
-                or name in unconnected
+                (limit is not None and limit.unreadable == limit.unwritable == total)
                 or is_kept_waiting(view, view.nodes[name], assessment.now)
                 or not (side.readable or side.writable)
             ):
@@ -179,7 +178,7 @@ def _decide_effect(assessment: Assessment, evidence: _Evidence) -> ClientEffect:
                 blocked.append(name)
             elif predicted != "failing" and failures and name in failures.nodes:
                 outcomes[name] = "failing"
-            elif is_certain and len(side.writable) == total:
+            elif is_certain and len(side.writable) == total and not (limit and limit.unwritable):
                 writing.append(name)
     if evidence.failed_writes:
         writing = [name for name in writing if not has_failing_writes(view, assessment.now, name)]
@@ -192,10 +191,19 @@ def _decide_effect(assessment: Assessment, evidence: _Evidence) -> ClientEffect:
     elif blocked:
         effect = _outage_of_some_nodes(assessment, blocked, outcomes, scope)
     else:
-        effect = _partial_outage(assessment, scope, do_writes_succeed=len(writing) == len(outcomes))
-        effect = effect or _effect_without_outage(assessment, failures, scope)
-    if effect.kind in ("writes-fail", "none-served") and evidence.saved_writes and not unconnected:
+        do_writes_succeed = len(writing) == len(outcomes)
+        effect = (
+            _partial_outage(assessment, scope, do_writes_succeed=do_writes_succeed)
+            or _outage_of_limited_nodes(assessment, scope, do_writes_succeed=do_writes_succeed)
+            or _effect_without_outage(assessment, failures, scope)
+        )
+    is_outage = effect.kind in ("writes-fail", "none-served")
+    if is_outage and evidence.saved_writes and not assessment.limits:
         effect = _with_saved_writes(assessment, effect, scope)
+    for side in assessment.sides:
+        if _cannot_prove_absence(assessment, side.nodes):
+            served = [name for name in side.nodes if outcomes.get(name) == "served"]
+            outcomes.update(dict.fromkeys(served, "failing"))
     short = effect.short or effect.text
     return effect._replace(short=short, outcomes=outcomes, writing=tuple(writing), scope=scope)
 
@@ -260,6 +268,8 @@ def _outage_of_some_nodes(
     short = f"Requests fail through {names}"
     if all(outcomes[name] == "served" for name in others):
         text = f"{short}, but not through {joined(others, SHORT_NAMES_MAX)}"
+        if _cannot_prove_absence(assessment, others):
+            text += ", except for some reads of missing keys"
         # Masterless peers stop waiting before a person has read the first wording, so it stays.
         if not scope and assessment.architecture != "masterless":
             short = f"Only requests through {names} fail"
@@ -280,8 +290,8 @@ def _partial_outage(
         assessment.most_unreadable,
     )
     reads = "all reads" if unreadable == total else f"{format_percent(unreadable / total)} of reads"
-    if assessment.is_split:
-        reads = "some reads"  # The share differs between the sides.
+    if assessment.is_split or (assessment.limits and unreadable < total):
+        reads = "some reads"  # The share differs between the nodes.
     if not any(side.writable for side in sides):
         short = f"All writes{scope} fail"
         if _do_only_full_disks_stop_writes(assessment):
@@ -302,6 +312,24 @@ def _partial_outage(
     shortest = "Only reads fail" if unreadable == total else "Only some reads fail"
     text = _writes_succeed_but(assessment, f"{reads} fail", scope)
     return ClientEffect("reads-fail", text, shortest="Some reads fail" if scope else shortest)
+
+
+def _outage_of_limited_nodes(
+    assessment: Assessment, scope: str, *, do_writes_succeed: bool
+) -> ClientEffect | None:
+    """Describe the requests that fail only through some nodes of a side, if there are any."""
+    limits = assessment.limits
+    if not limits:
+        return None
+    where = f"through {joined(sorted_nodes(limits), SHORT_NAMES_MAX)}"
+    if any(limit.unwritable for limit in limits.values()):
+        return ClientEffect("some-fail", f"Some requests {where} fail", shortest=_SOME_WRITES_FAIL)
+    short = f"Some reads {where} fail"
+    if not do_writes_succeed:
+        text = f"Writes can fail, and some reads {where} fail"
+        return ClientEffect("reads-fail", text, shortest=_WRITES_CAN_FAIL)
+    text = _writes_succeed_but(assessment, f"some reads {where} fail", scope)
+    return ClientEffect("reads-fail", text, short, shortest="Some reads fail")
 
 
 def _do_only_full_disks_stop_writes(assessment: Assessment) -> bool:
@@ -351,22 +379,30 @@ def _effect_without_outage(
         text = f"Whether requests work depends on {joined(assessment.nodes_with('unread'))}"
         return ClientEffect("unverified", f"{text} (not read)", "The effect on clients is unknown")
     if assessment.is_split and not scope:
-        return ClientEffect("served", _sides_accept_writes(assessment))
+        text = short = _sides_accept_writes(assessment)
+        if _cannot_prove_absence(assessment, assessment.view.nodes):
+            text += _MISSING_KEYS_FAIL
+        return ClientEffect("served", text, short)
     others = singular_or_plural(assessment.membership.observers, "node serves", "nodes serve")
     shortest = f"The other {others} clients" if scope else ""
     text = short = f"Clients can read and write{scope}"
-    if _cannot_prove_absence(assessment):
-        text += ", but some reads of missing keys fail"
+    if _cannot_prove_absence(assessment, assessment.view.nodes):
+        text += _MISSING_KEYS_FAIL
         short = f"Clients can write and read existing keys{scope}"
     return ClientEffect("served", text, short, shortest=shortest)
 
 
-def _cannot_prove_absence(assessment: Assessment) -> bool:
-    """Return whether a partition has too few complete replicas to report that a key is missing."""
-    if assessment.architecture != "masterless" or assessment.ring is None:
+def _cannot_prove_absence(assessment: Assessment, nodes: Iterable[NodeId]) -> bool:
+    """Return whether some of these nodes have too few complete replicas of a partition on their side
+    to report that a key is missing.
+    """
+    if assessment.architecture != "masterless":
         return False
-    owners = min(assessment.ring.replicas, len(assessment.ring.members))
-    return min(assessment.replicas) <= owners - assessment.write_quorum
+    return any(
+        min(map(len, side.holders)) <= side.ring.replicas - assessment.write_quorum
+        for side in assessment.sides
+        if side.ring is not None and not set(side.nodes).isdisjoint(nodes)
+    )
 
 
 def _failures_of_split(assessment: Assessment) -> str:

@@ -16,11 +16,9 @@ from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.view.format import counted, joined, singular_or_plural, with_verb
 from cluster.observe.wording.commands import any_address, own_command
-from cluster.protocol.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.room_jobs import escape_unprintable
-from cluster.values.rooms import room_key
 from cluster.values.snapshot import RoomCode
 
 ROOMS_NAMED_MAX: Final = 3
@@ -39,7 +37,7 @@ def check_room_code(assessment: Assessment) -> list[Finding]:
     reports = {node.name: node.room_code for node in assessment.live_nodes if node.room_code}
     return drop_none(
         _diverged_rooms_alarm(assessment, reports),
-        _blocked_rooms_alarm(assessment, reports),
+        _blocked_rooms_alarm(reports),
         _worker_failure_alarm(reports),
         _missing_room_kind_alarm(reports),
         _quarantined_rooms_alarm(assessment, reports),
@@ -154,15 +152,20 @@ def _diverged_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -> F
     ).with_steps(steps)
 
 
-def _blocked_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -> Finding | None:
+def _blocked_rooms_alarm(reports: _RoomCodeByNode) -> Finding | None:
     names, rooms, count = _affected_rooms(reports, lambda code: (code.blocked, code.blocked_count))
     if not names:
         return None
     subject = counted(count, "room without `merge` rejects", "rooms without `merge` reject")
     examples = _format_example_names(rooms, count)
     cause = f"most replicas of {examples} are unavailable there"
-    step = "start or reconnect the absent nodes"
-    if _are_all_doubted(assessment, rooms):
+    reported = [reports[name].awaited for name in names]
+    awaited = sorted_nodes(name for each in reported for name in each or ())
+    absent = [name for name in awaited if name not in reports]
+    step = f"start or reconnect {joined(absent) or 'the absent nodes'}"
+    if awaited and not absent:
+        step = f"reconnect {joined(awaited)}"
+    elif not awaited and None not in reported:
         cause = f"the latest state of {examples} might be missing"
         step = "restore the missing data, or accept its loss"
     return _stopped_rooms_alarm(
@@ -174,14 +177,6 @@ def _blocked_rooms_alarm(assessment: Assessment, reports: _RoomCodeByNode) -> Fi
         short_text=f"{subject} calls",
         short_step=step,
     )
-
-
-def _are_all_doubted(assessment: Assessment, rooms: list[str]) -> bool:
-    """Return whether a recorded loss covers each room, which blocks it whichever nodes are running."""
-    ring = assessment.ring
-    if ring is None:
-        return False
-    return {partition_of(room_key(room), ring.partitions) for room in rooms} <= assessment.doubted
 
 
 def _worker_failure_alarm(reports: _RoomCodeByNode) -> Finding | None:

@@ -18,11 +18,19 @@ from cluster.values.members import LEFT, NodeId, natural_sort_key
 
 def absent_keepers(live: Sequence[NodeView]) -> tuple[NodeId, ...]:
     """Return the absent members that might have the only copies of keys."""
-    awaited = {name for node in live for name in node.awaited_members}
-    awaited.difference_update(node.name for node in live)
+    running = {node.name for node in live}
+    waiting = (node for node in live if not _awaits_only_running_keepers(node, running))
+    awaited = {name for node in waiting for name in node.awaited_members} - running
     if not awaited or _have_every_write(live, awaited):
         return ()
     return tuple(sorted(awaited, key=natural_sort_key))
+
+
+def _awaits_only_running_keepers(node: NodeView, running: set[NodeId]) -> bool:
+    """Return whether a node awaits members only because it is cut off from a running one."""
+    if node.availability is None or node.rejoin_wait:
+        return False
+    return running.issuperset(node.availability.stopped_keepers)
 
 
 def nodes_with_corrupt_records(live: Sequence[NodeView]) -> list[NodeId]:

@@ -86,3 +86,14 @@ def test_timeouts_report_dropped_tcp_on_an_idle_link_within_ten_seconds() -> Non
         paths.record_tcp_failure(peer, "timeout", now)
         now += DIAL_AGAIN_US + CHECK_AGAIN_US
     assert [problem.kind for problem in paths.path_problems(10 * SECOND)] == ["tcp-blocked"]
+
+
+def test_port_is_blocked_after_three_failed_checks_until_one_succeeds() -> None:
+    paths = ReachabilityDetector()
+    paths.record_probe_sent(PEER, ADDRESS)
+    blocked = []
+    for number, is_open in enumerate((False, False, False, True)):
+        now = 2 * number * SECOND
+        paths.record_port_check(PEER, now, is_open=is_open)
+        blocked.append([problem.peer for problem in paths.blocked_ports(now)])
+    assert blocked == [[], [], [PEER], []]

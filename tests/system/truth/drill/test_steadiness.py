@@ -56,7 +56,6 @@ def lossy() -> WatchedCluster:
         pytest.param(Scenario("loss", 30, architecture="majority"), "node", marks=slow),
         pytest.param(Scenario("loss", 50, profile="interactive"), "node", marks=slow),
         pytest.param(Scenario("one-way", 60), "node", marks=slow),
-        pytest.param(Scenario("cut"), "link", marks=slow),
         pytest.param(Scenario("everywhere", 20), "network", marks=slow),
         pytest.param(Scenario("pauses", 2, architecture="failover"), "pauses", marks=slow),
         pytest.param(Scenario("crashes", 4), "crashes", marks=slow),
@@ -75,6 +74,16 @@ def test_every_observer_keeps_one_headline(scenario, subcode) -> None:
             subcode,
             cluster.faulty,
         )
+
+
+@pytest.mark.long
+@slow
+def test_every_observer_keeps_the_alarm_of_a_cut_link() -> None:
+    cluster = WatchedCluster(Scenario("cut")).run_fault(30)
+    for sample in (*cluster.samples[10 * SAMPLES_PER_S :], *cluster.open_late_observers()):
+        expected = ("DEGRADED", "links-missing", "no-response", cluster.faulty)
+        assert (badge(sample), *lead(sample)) == expected
+        assert not is_unstable(sample)
 
 
 @pytest.mark.long

@@ -122,7 +122,7 @@ RULES: Final = (
         "info",
         "A network fault is active.",
         explains=Symptom.DISAGREEMENT | Symptom.RECOVERED,
-        replaces=("false-alarm", "member-away/suspect", "accusations"),
+        replaces=("links-missing/no-response", "false-alarm", "member-away/suspect", "accusations"),
         state="DEGRADED",
         part="cause",
         screen="members",

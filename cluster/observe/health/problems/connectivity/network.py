@@ -7,12 +7,19 @@ blocked UDP or a small MTU for a short time, so these causes need more evidence 
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator
 from itertools import chain
 from typing import Final, NamedTuple
 
+from cluster.observe.health.advice_step import own_steps
 from cluster.observe.health.problems.nodes.slow_nodes import reports_stalls, timing_of
-from cluster.observe.health.rule import family
-from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
+from cluster.observe.health.rule import Rule, family
+from cluster.observe.health.statements import (
+    SHORT_NAMES_MAX,
+    build_alarm,
+    info_finding,
+    sorted_nodes,
+)
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.stability import has_unstable_link
@@ -63,11 +70,6 @@ def _might_be_random_loss(assessment: Assessment, path: ReportedPathProblem) -> 
     return problem.duration_us < LASTING_PROBE_PERIODS * period_us
 
 
-def nodes_without_tcp_quorum(assessment: Assessment) -> set[NodeId]:
-    paths = reported_path_problems(assessment)["tcp-blocked"]
-    return {each.node for each in paths if _lacks_quorum(assessment.view.nodes[each.node], paths)}
-
-
 def check_network(assessment: Assessment) -> list[Finding]:
     """Return one alarm for each kind of network problem that the live nodes report."""
     view, paths = assessment.view, reported_path_problems(assessment)
@@ -77,12 +79,35 @@ def check_network(assessment: Assessment) -> list[Finding]:
         alarms.append(_open_file_limit_alarm(sorted_nodes(exhausted)))
     # A node without free file descriptors doesn't accept connections either.
     if tcp := [p for p in paths["tcp-blocked"] if exhausted.isdisjoint((p.node, p.problem.peer))]:
-        alarms.append(_tcp_blocked_alarm(view, tcp))
+        alarms.append(_tcp_blocked_alarm(assessment, tcp))
     if paths["udp-blocked"]:
         alarms.append(_udp_blocked_alarm(view, paths["udp-blocked"]))
     if paths["mtu-too-small"]:
         alarms.append(_small_mtu_alarm(paths["mtu-too-small"]))
     return alarms
+
+
+def check_ports(assessment: Assessment) -> Iterator[Finding]:
+    """Report the nodes that accept no connection, but have connected to their peers themselves."""
+    paths = [
+        ReportedPathProblem(node.name, problem)
+        for node in assessment.live_nodes
+        for problem in (node.availability.blocked_ports if node.availability else ())
+        if not _is_due_to_fault_or_outage(assessment, node, problem)
+        and not has_unstable_link(assessment.view, assessment.now, (node.name, problem.peer))
+    ]
+    if not paths:
+        return
+    names = sorted_nodes(path.problem.peer for path in paths)
+    ports = f"{gossip_ports_text(assessment.view, names)} of {joined(names)}"
+    yield info_finding(
+        "port-blocked",
+        f"TCP connections to {ports} fail",
+        f"TCP to {joined(names, SHORT_NAMES_MAX)} is blocked",
+        nodes=names,
+        detail="so the cluster depends on connections in the other direction",
+        next_step=f"allow TCP to {ports} in every firewall between the nodes",
+    )
 
 
 def _is_due_to_fault_or_outage(
@@ -130,21 +155,10 @@ def _describe_paths(paths: list[ReportedPathProblem], max_names: int) -> str:
     return f"between {shared[0]} and {len(peers)} peers"
 
 
-def _lacks_quorum(node: NodeView, paths: list[ReportedPathProblem]) -> bool:
-    """Return whether the blocked paths leave the node without its master or without a quorum."""
-    blocked = {path.problem.peer for path in paths if path.node == node.name}
-    running = {name for name, belief in node.beliefs.items() if belief.state <= MemberState.SUSPECT}
-    reachable = (running - blocked) | {node.name}
-    if node.architecture == "masterless":
-        return len(reachable) < max(node.read_quorum, node.write_quorum)
-    if node.rule.leads and node.voting is not None:
-        return 2 * len(reachable.intersection(node.voting.founders)) <= len(node.voting.founders)
-    return node.rule.master not in reachable
-
-
-def _tcp_blocked_alarm(view: ClusterView, paths: list[ReportedPathProblem]) -> Finding:
+def _tcp_blocked_alarm(assessment: Assessment, paths: list[ReportedPathProblem]) -> Finding:
+    view, limits = assessment.view, assessment.limits
     reporters = sorted_nodes(path.node for path in paths)
-    failing = [name for name in reporters if _lacks_quorum(view.nodes[name], paths)]
+    failing = [name for name in reporters if name in limits and limits[name].unwritable]
     errors = " or ".join(sorted({_TCP_ERRORS.get(path.problem.error, "fail") for path in paths}))
     # A node observes only the datagrams that it receives, so its own need the peer's report.
     links = {(path.node, path.problem.peer) for path in paths}
@@ -233,5 +247,18 @@ RULES: Final = (
         "links-missing/mtu-too-small",
         "Connections between two nodes stall because the network drops large packets. "
         "On an unstable link, the alarm needs six stalled connections. It ends at most 60 s after the last.",
+    ),
+    Rule(
+        "port-blocked",
+        check_ports,
+        "info",
+        "The peers can't connect to a node's gossip port for at least 3 s. Requests succeed, because "
+        "the node has connected to them. They fail if the same firewall rule reaches a second node.",
+        tone="warn",
+        allows_service=True,
+        shown="always",
+        dashboard="news",
+        screen="members",
+        advice=(own_steps,),
     ),
 )

@@ -12,6 +12,7 @@ from typing import Final
 
 from cluster.config import SECOND
 from cluster.observe.health.advice_step import own_steps
+from cluster.observe.health.problems.connectivity.direct_links import silent_links
 from cluster.observe.health.problems.nodes.slow_nodes import LOOPBACK_STEP, STALL_CAUSES
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import diagnosed_finding, info_finding, sorted_nodes
@@ -154,6 +155,8 @@ def check_stability(assessment: Assessment) -> Iterator[Finding]:
             continue  # The process has exited since.
         if is_any_rejected and kind not in ("crashes", "pauses"):
             continue  # Probes time out because a node ignores those of a peer that it has forgotten.
+        if kind not in ("crashes", "pauses") and silent_links(assessment):
+            continue  # A link that drops every packet has its own alarm.
         impact = instability_text(kind, nodes)
         if kind in ("crashes", "pauses"):
             cause = f"the last time was {duration(max(0, assessment.now - period.last_at))} ago"

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from cluster.analysis.incidents.stranded import partition_owners
 from cluster.analysis.node_clocks import clock_skew_or_zero_us
 from cluster.observe.health.advice_step import AdviceStep, Case, own_steps
 from cluster.observe.health.rule import Rule
@@ -17,7 +16,7 @@ from cluster.observe.view.format import (
     joined,
     singular_or_plural,
 )
-from cluster.observe.view.model import DEMO_LAUNCHERS, NodeView
+from cluster.observe.view.model import DEMO_LAUNCHERS
 from cluster.observe.wording.commands import (
     address_of,
     own_command,
@@ -25,7 +24,7 @@ from cluster.observe.wording.commands import (
 from cluster.observe.wording.event_log import clock_skew_text
 from cluster.values.fault_amounts import describe_amount
 from cluster.values.faults import FAULTS
-from cluster.values.members import MemberState, NodeId
+from cluster.values.members import MemberState
 from cluster.values.observer.findings import Finding
 
 
@@ -57,11 +56,11 @@ def check_blocked_changes(assessment: Assessment) -> Iterator[Finding]:
         return
     for node in assessment.live_nodes:
         if (drain := drain_of(node)) and not drain.done:
-            awaited = _owners_that_block_drain(node, absent, assessment.write_quorum)
+            awaited = absent.intersection(drain.awaited)
             change = "leave" if drain.leaving else "drain"
             subcode, subject = "drain", f"The {change} of {node.name} waits"
         else:
-            awaited = _owners_that_block_transfers(node, absent)
+            awaited = absent & {name for row in node.transfers.values() for name in row.awaited}
             subcode, subject = "transfer", f"The transfers to {node.name} wait"
         if names := sorted_nodes(awaited):
             text = f"{subject} for {joined(names)}"
@@ -70,27 +69,6 @@ def check_blocked_changes(assessment: Assessment) -> Iterator[Finding]:
                     f", which might have the only intact copy of a corrupt record on {node.name}"
                 )
             yield info_finding("change-blocked", text, subcode=subcode, nodes=names)
-
-
-def _owners_that_block_drain(node: NodeView, absent: set[NodeId], quorum: int) -> set[NodeId]:
-    """Return the absent owners of the partitions that lack a write quorum of running owners."""
-    blockers: set[NodeId] = set()
-    for partition in range(node.ring.partitions if node.ring else 0):
-        owners = partition_owners(node.ring, partition)
-        if len(owners - absent) < min(quorum, len(owners)):
-            blockers |= owners & absent
-    return blockers
-
-
-def _owners_that_block_transfers(node: NodeView, absent: set[NodeId]) -> set[NodeId]:
-    """Return the absent nodes that own or have owned a partition for which a node is waiting."""
-    blockers: set[NodeId] = set()
-    for partition in node.filling_partitions if node.waiting_on else ():
-        owners = partition_owners(node.ring, partition) | partition_owners(
-            node.previous_ring, partition
-        )
-        blockers |= owners & absent
-    return blockers
 
 
 def check_empty_returns(assessment: Assessment) -> Iterator[Finding]:
