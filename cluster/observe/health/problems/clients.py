@@ -200,12 +200,21 @@ def _decide_effect(assessment: Assessment, evidence: _Evidence) -> ClientEffect:
     is_outage = effect.kind in ("writes-fail", "none-served")
     if is_outage and evidence.saved_writes and not assessment.limits:
         effect = _with_saved_writes(assessment, effect, scope)
-    for side in assessment.sides:
-        if _cannot_prove_absence(assessment, side.nodes):
-            served = [name for name in side.nodes if outcomes.get(name) == "served"]
-            outcomes.update(dict.fromkeys(served, "failing"))
+    outcomes = _with_reads_of_missing_keys(assessment, outcomes)
     short = effect.short or effect.text
     return effect._replace(short=short, outcomes=outcomes, writing=tuple(writing), scope=scope)
+
+
+def _with_reads_of_missing_keys(
+    assessment: Assessment, outcomes: dict[NodeId, Outcome]
+) -> dict[NodeId, Outcome]:
+    """Correct the outcomes of the nodes that serve stored keys, but can't report every missing one."""
+    corrected = dict(outcomes)
+    for side in assessment.sides:
+        for name in side.nodes if _cannot_prove_absence(assessment, side.nodes) else ():
+            if outcomes.get(name) == "served":
+                corrected[name] = "failing"
+    return corrected
 
 
 def _might_have_unknown_members(assessment: Assessment) -> bool:
