@@ -41,7 +41,12 @@ from tui.screens.overview.columns_layout import (
     with_scene,
 )
 from tui.screens.overview.columns_panel import ColumnsContent, paint_columns_panel
-from tui.screens.overview.diagnosis_panel import needs_operator, paint_diagnosis_panel, reports_loss
+from tui.screens.overview.diagnosis_panel import (
+    diagnosis_panel_height,
+    needs_operator,
+    paint_diagnosis_panel,
+    reports_loss,
+)
 from tui.screens.overview.history_panel import paint_history_panel
 from tui.screens.overview.operator_messages import paint_operator_messages
 from tui.screens.overview.operator_table import operator_table_height, paint_operator_table
@@ -55,6 +60,7 @@ _LOWER_ROWS: Final = 10
 _HISTORY_ROWS_MIN: Final = 4
 _HISTORY_BESIDE_ADVICE_ROWS: Final = 5
 _PICTURE_ROWS_MAX: Final = 24
+_TRAFFIC_ROWS_MIN: Final = 4
 _RING_MIN: Final = Box(0, 0, 24, 10)
 _DIAGRAM_WIDTH_MIN: Final = 30
 _DIAGRAM_ROWS: Final = 22
@@ -116,15 +122,22 @@ def _main_panel(scene: Scene) -> _MainPanel:
         if reports_loss(scene):
             return _MainPanel(paint_diagnosis_panel, rows_min=10)
         return _MainPanel(paint_operator_messages, rows_min=7)
-    if needs_operator(scene):
-        return _MainPanel(paint_diagnosis_panel, rows_min=9, rows=_DIAGRAM_ROWS)
-    observed, paint = scene.view.observed, paint_diagnosis_panel
-    if not (observed.skipped_checks or observed.groups):
-        if observed.links:
-            paint = paint_links_panel
-        elif reports_metric(scene.view, "messages"):
-            paint = paint_traffic_panel
-    return _MainPanel(paint, rows_min=6, rows=_DIAGRAM_ROWS)
+    rows_min = 9 if needs_operator(scene) else 6
+    return _MainPanel(_paint_diagnosis_and_traffic, rows_min, rows=_DIAGRAM_ROWS)
+
+
+def _paint_diagnosis_and_traffic(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw the diagnosis of an external system, and its traffic in the rows that it doesn't need."""
+    view = scene.view
+    paint_traffic = paint_links_panel if view.observed.links else paint_traffic_panel
+    spare = box.height - diagnosis_panel_height(scene, box.width)
+    has_traffic = bool(view.observed.links) or reports_metric(view, "messages")
+    diagnosis, traffic = box.split_bottom(
+        spare if has_traffic and spare >= _TRAFFIC_ROWS_MIN else 0
+    )
+    paint_diagnosis_panel(frame, scene, diagnosis)
+    if traffic.height:
+        paint_traffic(frame, scene, traffic)
 
 
 def _ring_painter(scene: Scene, *, has_key: bool) -> PanelPainter | None:

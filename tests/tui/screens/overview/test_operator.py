@@ -150,6 +150,7 @@ def test_external_system_has_only_the_figures_that_it_reports(size: tuple[int, i
     (headings,) = (line for line in text_of(scene, size).splitlines() if "│ node  " in line)
     assert [title for title in (*FIGURES, "hints") if title in headings] == ["version"]
     assert {"Membership", "History", "Recovery"} <= {*panels_of(scene, size)}
+    assert "Messages" in panels_of(scene, LARGE)
 
 
 def test_events_have_clock_times_outside_the_demo() -> None:
