@@ -13,9 +13,13 @@ from pathlib import Path
 from typing import Final
 
 import pytest
+from msgspec.structs import replace
 
+from cluster.observe.recording.history import HistoryLog, read_history
 from cluster.observe.recording.reader import Recording
 from cluster.observe.recording.rec_format import TimelineStatus
+from cluster.observe.recording.trouble_rows import trouble_list
+from cluster.observe.state.system import first_poll_at
 from tests.docs.printed_commands import DOCS, shell_commands
 from tests.masterless.adapters.cassandra.recorded import Recorded
 from tests.masterless.adapters.couchdb.fake import C4, PASSWORD, fake_cluster
@@ -41,6 +45,12 @@ def final_scene(path: Path) -> Scene:
         return Scene(recording.view_at(end), end, source="shop", foreign=True, line=line)
 
 
+def final_inspected_scene(path: Path) -> Scene:
+    """Return the same state with the history that `inspect` keeps."""
+    with Recording(path) as recording:
+        return replace(final_scene(path), trouble=trouble_list(read_history(recording)))
+
+
 def mix_scene() -> Scene:
     """Split and heal three real nodes of an application that loses writes in that case."""
     print("Running `mix --check`, which is expected to report lost writes", flush=True)
@@ -61,7 +71,12 @@ def mix_scene() -> Scene:
 
 def _mock_scene(seen: Observation) -> Scene:
     """Return a scene whose own label says that its servers aren't live."""
-    return Scene(seen.view, seen.poll.at, source="mock servers", foreign=True, simulated_nodes=True)
+    log, now = HistoryLog(first_poll_at(seen.view)), seen.poll.at
+    log.add((), seen.view, now)
+    log.check(seen.view, now)
+    scene = Scene(seen.view, now, source="mock servers", foreign=True, simulated_nodes=True)
+    trouble = trouble_list(log.history(now))
+    return replace(scene, trouble=replace(trouble, complete_since=first_poll_at(seen.view)))
 
 
 async def cassandra_scene() -> Scene:

@@ -23,14 +23,17 @@ from cluster.experiments.compare.results import ARCHITECTURES
 from cluster.facts.node import FaultInjected
 from cluster.facts.observer import ProcessObserved, WorkloadCounted
 from cluster.observe.fold.fold import fold
+from cluster.observe.recording.history import read_history
 from cluster.observe.recording.live_buffer import LiveBuffer
 from cluster.observe.recording.rec_format import TimelineStatus
+from cluster.observe.recording.trouble_rows import trouble_list
 from cluster.observe.sources.simulated_keys import build_key_replicas, with_result
 from cluster.observe.view.key_inspection import KeyInspection
 from cluster.observe.view.key_operation import KeyOperation, describe_operation
 from cluster.observe.view.model import ClusterView, Simulated
 from cluster.observe.view.names import TABS_BY_NAME, ScreenName
 from cluster.observe.view.stepping import StepModeView
+from cluster.observe.view.trouble import TroubleList
 from cluster.sim.interactive.commands import (
     AdvanceTime,
     ObserveKey,
@@ -48,7 +51,12 @@ from cluster.values.faults import FaultCommand
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from masterless.site.manual import SCENARIO
-from tests.docs.external_screenshots import cassandra_scene, couchdb_scene, final_scene, mix_scene
+from tests.docs.external_screenshots import (
+    cassandra_scene,
+    couchdb_scene,
+    final_inspected_scene,
+    mix_scene,
+)
 from tests.docs.printed_commands import command_above, option_value, text_above, typed_commands
 from tests.docs.talk_screenshots import talk_frames
 from tests.tui.export.readme_animation import (
@@ -198,6 +206,9 @@ class InspectedCluster(Tutorial):
     def __init__(self) -> None:
         super().__init__(replace(DEMO, rooms=0, background_writes=False, rotate_writes=False))
 
+    def trouble(self) -> TroubleList:
+        return trouble_list(read_history(self._timeline))
+
 
 def with_path(scene: Scene) -> Scene:
     """Add the guide strip that stands above the full dashboard."""
@@ -283,12 +294,17 @@ def stored_key_scene() -> Scene:
 
 
 def inspected_scene() -> Scene:
-    """Kill a node of a cluster whose observer, like `inspect`, can't see the processes."""
+    """Restart one node and kill another in a cluster whose observer, like `inspect`, can't see the processes."""
     cluster = InspectedCluster()
     cluster.run(16 * SECOND)
+    cluster.inject("kill", NodeId("n2"))
+    cluster.run(5 * SECOND)
+    cluster.inject("start", NodeId("n2"))
+    cluster.run(70 * SECOND)
     cluster.inject("kill", VICTIM)
     cluster.run(9 * SECOND)
     scene = replace(cluster.scene(), can_inject_faults=False, writable=False, can_step=False)
+    scene = replace(scene, trouble=cluster.trouble())
     return replace(scene, source="inspect", simulated=None, simulated_nodes=True)
 
 
@@ -318,7 +334,7 @@ def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
     yield "node", "node", cluster.scene(VICTIM)
     yield "compare", "compare", compare_scene()
     yield "inspect", "overview", inspected_scene()
-    yield "elixir", "overview", final_scene(ELIXIR_RECORDING)
+    yield "elixir", "overview", final_inspected_scene(ELIXIR_RECORDING)
     yield "cassandra", "overview", asyncio.run(cassandra_scene())
     yield "couchdb", "overview", asyncio.run(couchdb_scene())
     if shutil.which("mix"):

@@ -34,7 +34,7 @@ def test_picture_of_mix_runs_the_project_and_workload_that_are_printed_above_it(
         ("write", "put greeting = hello.*2nd ack.*saved.*quorum: 2 of 3"),
         ("members", "n4 is dead.*gossip from"),
         ("slide", "n4 is silent.*n4 is suspect.*alive!"),
-        ("inspect", "n4 is stopped or cut off.*Messages.*hint.*SIMULATED"),
+        ("inspect", "n4 is stopped or cut off.*Messages.*History.*n2 restarted.*SIMULATED"),
         ("start", "Guided demo.*to kill n4.*demo/cart.*quorum: 2 of 3"),
         ("hint", "n2 keeps a hint.*hint for n4.*outdated"),
         ("kill", "n4 was killed.*Ring.*Membership.*Messages.*Recovery"),
