@@ -34,6 +34,8 @@ class RepeatedRestarts(Struct, frozen=True, array_like=True, gc=False):
     restarts: int
     span_us: int
     """Time from the first of these restarts to the last one."""
+    is_crash_loop: bool = False
+    """Whether the member has yet to stay up for twice its longest recent run."""
 
 
 MOVES_PREFIX: Final = "moves "
@@ -295,6 +297,8 @@ class DiskUsage(Struct, frozen=True, array_like=True, gc=False):
     free_bytes: int
     reusable_bytes: int = 0
     """The part of `data_bytes` that new values can use, because the file doesn't shrink."""
+    volume_bytes: int = 0
+    """The size of the file system that has the data, or 0 if it is unknown."""
 
     @property
     def available_bytes(self) -> int:

@@ -56,4 +56,5 @@ class UsageMeter:
             data_bytes=file.st_size,
             free_bytes=disk.f_bavail * disk.f_frsize,
             reusable_bytes=self._reusable_bytes(),
+            volume_bytes=disk.f_blocks * disk.f_frsize,
         )

@@ -12,6 +12,7 @@ from cluster.observe.health.problems.nodes.absent_nodes import unhealthy_nodes_b
 from cluster.observe.health.problems.request_errors import error_reasons
 from cluster.observe.health.problems.room_code import check_room_code
 from cluster.observe.health.problems.storage.data import COPYING_US, check_availability
+from cluster.observe.health.problems.storage.disk_space import data_share_text
 from cluster.observe.health.refusals import SPAN_US, currently_failing_nodes, measured_failures
 from cluster.observe.health.rule import Rule, family
 from cluster.observe.health.secrets import find_secret_mismatch
@@ -182,7 +183,10 @@ def describe_disk_failure(node: NodeView) -> str:
 def disk_advice(case: Case) -> Iterator[AdviceStep]:
     for name, diagnosis in case.assessment.diagnoses.items():
         if diagnosis == "disk-error":
-            text = f"{name}: {describe_disk_failure(case.assessment.view.nodes[name])}."
+            node = case.assessment.view.nodes[name]
+            text = f"{name}: {describe_disk_failure(node)}."
+            if node.disk_full and (share := data_share_text(node)):
+                text += f" The {share}."
             yield AdviceStep(text, action="repair-disk", nodes=[name])
         elif diagnosis == "disk-hung":
             parts = [

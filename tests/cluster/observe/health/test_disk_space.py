@@ -14,6 +14,7 @@ from cluster.protocol.inputs import ProcessMeasured, SnapshotQuery
 from cluster.protocol.node_problems import problems_by_code
 from cluster.values.members import NodeId
 from cluster.values.snapshot import DiskUsage
+from masterless import Status
 from masterless.cli.text.status_report import build_status
 from tests.support.world import World
 from tui.scene import Scene
@@ -29,7 +30,9 @@ def snapshots(usage: DiskUsage, disk_error: str = "") -> list[Fact]:
     """Return the snapshots of three nodes, of which only n2 has measured its disk."""
     world = World(3)
     world.run(10)
-    world.give(world.hosts[N2], ProcessMeasured(0, 0, disk_error=disk_error, disk_usage=usage))
+    is_full = bool(disk_error)
+    measured = ProcessMeasured(0, 0, disk_error=disk_error, disk_full=is_full, disk_usage=usage)
+    world.give(world.hosts[N2], measured)
     return [world.call(node.name, SnapshotQuery()) for node in world.live()]
 
 
@@ -59,6 +62,13 @@ def test_disk_that_rejects_writes_has_no_notice() -> None:
     facts = snapshots(DiskUsage(1 * MB, 0), "the disk is full")
     findings = assess_health(fold(ClusterView(), facts), facts[-1].at).findings
     assert "disk-low" not in {each.code for each in findings}
+
+
+@pytest.mark.parametrize("disk_error", ["", "the disk is full"], ids=["low", "full"])
+def test_status_compares_the_data_with_its_volume(disk_error: str) -> None:
+    facts = snapshots(DiskUsage(3 * MB, 0, volume_bytes=50 * GB), disk_error)
+    status = Status(fold(ClusterView(), facts), facts[-1].at)
+    assert str(status).count("data takes 3.0 MB of the volume's 50.0 GB") == 1
 
 
 @pytest.mark.parametrize("size", [(80, 24), (120, 36)])

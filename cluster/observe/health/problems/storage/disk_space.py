@@ -11,9 +11,20 @@ from cluster.observe.health.statements import diagnosed_finding
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.coverage import refuses_writes
 from cluster.observe.view.format import format_bytes, joined
+from cluster.observe.view.model import NodeView
 from cluster.protocol.node_problems import is_disk_low
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
+
+
+def data_share_text(node: NodeView) -> str:
+    """Compare a node's data with its volume, which shows whether other files have filled the volume.
+    Return an empty string if the sizes are unknown.
+    """
+    usage = node.disk_usage
+    if usage is None or not usage.volume_bytes:
+        return ""
+    return f"data takes {format_bytes(usage.data_bytes)} of the volume's {format_bytes(usage.volume_bytes)}"
 
 
 def check_disk_space(assessment: Assessment) -> Iterator[Finding]:
@@ -24,9 +35,12 @@ def check_disk_space(assessment: Assessment) -> Iterator[Finding]:
             free_bytes[node.name] = usage.available_bytes
     if not free_bytes:
         return
-    names, least = joined(list(free_bytes)), format_bytes(min(free_bytes.values()))
+    fullest = assessment.view.nodes[min(free_bytes, key=free_bytes.__getitem__)]
+    names, least = joined(list(free_bytes)), format_bytes(free_bytes[fullest.name])
     impact = f"Disk space is low on {names}"
     cause = f"{least} is left" if len(free_bytes) == 1 else f"the fullest disk has {least} left"
+    if share := data_share_text(fullest):
+        cause += f", and the {share}"
     yield diagnosed_finding(
         "disk-low",
         impact,
