@@ -115,10 +115,16 @@ class Admission:
         members = self._members
         silent = (name for name in members.roster.possible_holders() if name not in self._responded)
         return [
-            *(f"{name} at {members.address(name)}" for name in silent),
+            *map(self._describe_member, silent),
             *(address for address, name in self.seeds().items() if name is None),
             *self.unresolved_seeds,
         ]
+
+    def _describe_member(self, name: NodeId) -> str:
+        address = self._members.address(name)
+        if address == self._members.own_claim.gossip:
+            return f"{name} (at a new address, because {self._out.name} now uses its old one)"
+        return f"{name} at {address}"
 
     def _admit(self) -> None:
         self._members.is_waiting = False

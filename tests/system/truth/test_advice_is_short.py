@@ -98,4 +98,5 @@ def test_no_step_restarts_a_node_at_the_address_of_its_successor(architecture, h
     first = printed_steps(view, now)[0]
     assert (first.action, list(first.nodes)) == ("move", ["n3"])
     assert "db3" in first.text
+    assert cluster.gossip_address("n3") not in cluster.snapshot("n3")["rejoin_wait"]
     assert len(printed_actions(view, now)) <= 3
