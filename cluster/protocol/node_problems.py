@@ -76,7 +76,7 @@ def knows_of_alarm(state: SnapshotTaken) -> bool:
     problems = problems_by_code(state)
     if any(is_present for code, is_present in problems.items() if code not in _NOTICES):
         return True
-    if state.rejoin_wait:
+    if state.rejoin_wait or any(each.is_crash_loop for each in state.repeated_restarts):
         return True
     expected_states = (MemberState.ALIVE, MemberState.LEFT)
     return any(member.claim.state not in expected_states for member in state.members)

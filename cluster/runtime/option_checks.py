@@ -71,6 +71,7 @@ def build_config(options: NodeOptions) -> Config:
         profile,
         ring=replace(profile.ring, partitions=count, replicas=options.replicas),
         data=replace(profile.data, read_quorum=majority, write_quorum=majority),
+        membership=replace(profile.membership, counts_restarts=not options.injected_restarts),
         architecture=architecture,
         cluster=options.cluster,
         faults_allowed=options.allow_faults,

@@ -50,7 +50,8 @@ _OMITTED_NOTICES: Final = HARMLESS_DETAILS | {"accusations"}
 """The rules of the notices that a headline omits. Suspicions come and go during one fault."""
 _PAST_EVENTS: Final = frozenset(
     {
-        *("node-recovered", "false-alarm", "unstable/earlier", "nodes-agree/node-left"),
+        *("node-recovered", "false-alarm", "nodes-agree/node-left"),
+        *("unstable/earlier", "unstable/restarts"),
         *("leader-changed", "master-changed", "was-connected", "rooms-recovered"),
         *POSSIBLE_LOSSES,
     }

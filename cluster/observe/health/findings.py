@@ -24,6 +24,7 @@ from cluster.observe.health.problems.nodes.absent_nodes import (
     check_member_states,
     member_state_alarm,
 )
+from cluster.observe.health.problems.nodes.instability import are_restarts_injected
 from cluster.observe.health.rule import ClusterState, Rule
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment, assess
@@ -184,6 +185,7 @@ def run_health_checks(
     entries = [entry for entry in _collect_entries(assessment) if entry.rule.name not in omitted]
     entries = _apply_warnings(entries, effect)
     entries = [_with_measured_badge(assessment, entry, effect) for entry in entries]
+    entries = [_without_deliberate_fault(assessment, entry) for entry in entries]
     evidence = health_evidence(assessment.view, assessment.now)
     concluded, unverified = conclusions(
         assessment,
@@ -238,6 +240,13 @@ def _with_measured_badge(assessment: Assessment, entry: Entry, effect: ClientEff
         counts = (node.recent.key_requests for node in assessment.live_nodes)
         is_partial = any(each.tried and not each.failed for each in counts)
     return entry._replace(rule=replace(entry.rule, state="DEGRADED")) if is_partial else entry
+
+
+def _without_deliberate_fault(assessment: Assessment, entry: Entry) -> Entry:
+    """Remove the badge and the advice from the count of restarts that fault commands have caused."""
+    if entry.rule.name == "unstable/restarts" and are_restarts_injected(assessment.view):
+        return entry._replace(rule=replace(entry.rule, state=None, advice=()))
+    return entry
 
 
 def _without_repetitions(entries: Iterable[Entry]) -> list[Entry]:

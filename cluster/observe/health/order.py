@@ -205,6 +205,7 @@ ORDER: Final = (
     "writes-discarded/unproven",
     "master-changed",
     # --- Failures of nodes ------------------------------------------------------------------------
+    "crash-loop",
     "nodes-not-back",
     "several-failed",
     "node-failed",

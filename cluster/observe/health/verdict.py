@@ -118,7 +118,7 @@ def _labelled(
         label = "Not ready"
     elif report.unverified:
         label = "Unverified"
-    elif not is_healthy:
+    elif not is_healthy and not (report.state == "NOTICE" and _is_serving(report)):
         return first
     elif is_ready and report.state == "RECOVERING":
         label = "Ready"

@@ -562,8 +562,9 @@ class Membership:
         old = self.claims.get(claim.name)
         if old is not None:
             self.replaced.on_member_updated(claim, old)
+            if self._config.counts_restarts:
+                self.restarts.on_member_updated(claim, old, self._out.now)
             if claim.epoch > old.epoch and not old.has_stopped:
-                self.restarts.record_restart(claim.name, claim.epoch, self._out.now)
                 self.links = self.links.after_restart_of(claim.name, self._out.now)
         self._store_member_record(claim)
         self._out.emit(MemberChanged(claim, old.state if old else None, via, source))

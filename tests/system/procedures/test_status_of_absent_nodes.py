@@ -133,8 +133,8 @@ def test_node_that_has_left_is_no_longer_restarting() -> None:
         nodes.sleep(4)
         nodes.start("n4")
         nodes.sleep(4)
-    restarting = {"contact-unstable/crashes", "unstable/restarts"}
-    assert restarting <= set(shown(verdict(*view_of(nodes))))
+    restarting = {"crash-loop", "contact-unstable/crashes", "unstable/restarts"}
+    assert "crash-loop" in shown(verdict(*view_of(nodes)))
     nodes.leave("n4")
     nodes.sleep(3)
     view, now = view_of(nodes)

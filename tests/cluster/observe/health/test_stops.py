@@ -56,7 +56,7 @@ def test_only_crashes_count_as_repeated_restarts(how, is_counted):
         cluster.restart("n3")
         cluster.sleep(2)
     assert bool(cluster.snapshot_of("n1").repeated_restarts) is is_counted
-    assert ("unstable" in findings_of(cluster)) is is_counted
+    assert ("crash-loop" in findings_of(cluster)) is is_counted
 
 
 @pytest.mark.slow

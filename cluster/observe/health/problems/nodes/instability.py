@@ -7,11 +7,11 @@ because a server's counter doesn't show when it rose.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from cluster.config import SECOND
-from cluster.observe.health.advice_step import own_steps
+from cluster.observe.health.advice_step import AdviceStep, Case, own_steps
 from cluster.observe.health.problems.connectivity.direct_links import silent_links
 from cluster.observe.health.problems.nodes.slow_nodes import LOOPBACK_STEP, STALL_CAUSES
 from cluster.observe.health.rule import Rule
@@ -22,13 +22,14 @@ from cluster.observe.state.data.coverage import has_left
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.forgotten import find_forget_conflict
 from cluster.observe.state.nodes.stability import (
+    MARGIN_US,
     Instability,
     Kind,
     instabilities,
     last_missed_probe_at,
     recent_periods,
 )
-from cluster.observe.state.system import is_locally_managed
+from cluster.observe.state.system import is_inspected, is_locally_managed
 from cluster.observe.view.format import duration, joined, with_verb
 from cluster.observe.view.leader_history import RECENT_MINUTES, RECENT_US
 from cluster.observe.view.model import ClusterView
@@ -74,21 +75,69 @@ def check_repeated_failures(assessment: Assessment) -> Iterator[Finding]:
         yield info_finding("unstable", text, subcode="failures", nodes=names)
 
 
-def check_repeated_restarts(assessment: Assessment) -> Iterator[Finding]:
-    """Report each masterless node that keeps restarting. The peer that has counted the most restarts
-    decides, because the other peers may have been down or cut off.
+def are_restarts_injected(view: ClusterView) -> bool:
+    """Return whether fault commands cause the restarts, so that they are no problem of the cluster."""
+    return not is_inspected(view) or view.launcher == "simulation"
+
+
+def _repeated_restarts(assessment: Assessment) -> dict[NodeId, RepeatedRestarts]:
+    """Return the series of each member that keeps restarting. The peers that have counted the most
+    restarts decide, because the other peers may have been down or cut off.
     """
+    view = assessment.view
+    reports = (series for node in assessment.live_nodes for series in node.repeated_restarts)
     longest: dict[NodeId, RepeatedRestarts] = {}
-    for node in assessment.live_nodes:
-        for series in node.repeated_restarts:
-            if series.name not in longest or series.restarts > longest[series.name].restarts:
-                longest[series.name] = series
-    for name in sorted_nodes(longest.keys() & assessment.view.nodes.keys()):
-        if has_left(assessment.view.nodes[name], assessment.membership):
-            continue
-        series = longest[name]
-        text = f"{name} has restarted {series.restarts:,} times in {duration(series.span_us)}"
-        yield info_finding("unstable", text, subcode="restarts", nodes=[name])
+    for series in sorted(reports, key=lambda each: (-each.restarts, each.is_crash_loop)):
+        node = view.nodes.get(series.name)
+        if node is not None and not has_left(node, assessment.membership):
+            longest.setdefault(series.name, series)
+    return longest
+
+
+def check_repeated_restarts(assessment: Assessment) -> Iterator[Finding]:
+    """Report each masterless node that is in a crash loop, or that has recently been in one."""
+    series_by_node = _repeated_restarts(assessment)
+    for name in sorted_nodes(series_by_node):
+        series = series_by_node[name]
+        count = f"restarted {series.restarts:,} times in {duration(series.span_us)}"
+        if series.is_crash_loop and not are_restarts_injected(assessment.view):
+            impact = f"{name} keeps crashing"
+            yield diagnosed_finding("crash-loop", impact, f"it has {count}", nodes=(name,))
+        else:
+            yield info_finding("unstable", f"{name} has {count}", subcode="restarts", nodes=[name])
+
+
+def crash_advice(case: Case) -> Iterator[AdviceStep]:
+    """Yield one step for all nodes that keep restarting. The advice for an absent node mentions its
+    log, so that node needs no further step unless it is in a crash loop.
+    """
+    names: list[NodeId] = []
+    for finding in case.findings:
+        names += (
+            name for name in finding.nodes if finding.alarm or name not in case.assessment.down
+        )
+    if names:
+        step = f"To find the cause of the crashes, read the logs of {joined(names, len(names))}"
+        text = f"{step} and of the supervisor. Only `dmesg` shows a kill for lack of memory."
+        yield AdviceStep(text, (f"{step}.",))
+
+
+def _unreported_periods(
+    assessment: Assessment, periods: Iterable[Instability]
+) -> list[Instability]:
+    """Omit the periods that the restarts of `check_repeated_restarts` explain. A restart can also look
+    like a lapse of the node's links.
+    """
+    series_by_node = _repeated_restarts(assessment)
+
+    def is_reported(period: Instability) -> bool:
+        if period.kind not in ("crashes", "node") or period.nodes[0] not in series_by_node:
+            return False
+        (name,) = period.nodes
+        has_later_lapse = period.last_at > assessment.view.nodes[name].started_at + MARGIN_US
+        return period.kind == "crashes" or series_by_node[name].is_crash_loop or not has_later_lapse
+
+    return [period for period in periods if not is_reported(period)]
 
 
 def instability_text(kind: Kind, nodes: Sequence[NodeId], *, is_over: bool = False) -> str:
@@ -149,7 +198,8 @@ def check_stability(assessment: Assessment) -> Iterator[Finding]:
     if assessment.has_faulty_links:
         return
     is_any_rejected = find_forget_conflict(assessment.view, assessment.now) is not None
-    for period in _combined(instabilities(assessment.view, assessment.now)):
+    periods = instabilities(assessment.view, assessment.now)
+    for period in _combined(_unreported_periods(assessment, periods)):
         kind, nodes = period.kind, period.nodes
         if kind == "pauses" and not set(nodes).difference(assessment.nodes_with("refused")):
             continue  # The process has exited since.
@@ -170,7 +220,8 @@ def check_stability(assessment: Assessment) -> Iterator[Finding]:
 def check_earlier_instability(assessment: Assessment) -> Iterator[Finding]:
     """Mention the latest period of each subject, if that period is over. The latest comes first."""
     now = assessment.now
-    latest = {each.nodes: each for each in recent_periods(assessment.view, now)}
+    periods = _unreported_periods(assessment, recent_periods(assessment.view, now))
+    latest = {each.nodes: each for each in periods}
     for period in sorted(latest.values(), key=lambda each: -each.last_at):
         if period.held_until <= now:
             subject = instability_text(period.kind, period.nodes, is_over=True)
@@ -180,7 +231,31 @@ def check_earlier_instability(assessment: Assessment) -> Iterator[Finding]:
             yield info_finding("unstable", text, short, subcode="earlier", nodes=period.nodes)
 
 
+_PASSING: Final = (
+    Symptom.LOST_CONTACT
+    | Symptom.MASTER_AGREED
+    | Symptom.ALL_WELL
+    | Symptom.RECOVERED
+    | Symptom.PASSING_NEWS
+)
+"""The findings that come and go while a node or a link is unstable."""
+
 RULES: Final = (
+    Rule(
+        "crash-loop",
+        check_repeated_restarts,
+        "warning",
+        "The peers of a masterless node have seen it restart at least three times in five minutes, "
+        "without an announced stop or a fault command. The alarm ends once the node has stayed up for "
+        "twice its longest recent run. A lone node has no peers, so it reports no restarts.",
+        absorbs=_PASSING,
+        part="cause",
+        screen="members",
+        shown="always",
+        dashboard="short",
+        explains_suspicions=True,
+        advice=(crash_advice,),
+    ),
     Rule(
         "contact-unstable",
         check_stability,
@@ -196,11 +271,7 @@ RULES: Final = (
             "link": "Nearly all missed probes are between two nodes.",
             "network": "No node and no minority explains the missed probes.",
         },
-        absorbs=Symptom.LOST_CONTACT
-        | Symptom.MASTER_AGREED
-        | Symptom.ALL_WELL
-        | Symptom.RECOVERED
-        | Symptom.PASSING_NEWS,
+        absorbs=_PASSING,
         state="DEGRADED",
         allows_service=True,
         part="cause",
@@ -231,12 +302,14 @@ RULES: Final = (
         "unstable/restarts",
         check_repeated_restarts,
         "info",
-        "The peers of a masterless node have seen it restart at least three times in five minutes. "
-        "The notice ends five minutes after the last restart, or when the node leaves. A lone node has "
-        "no peers, so it reports no restarts.",
+        "A masterless node has restarted repeatedly, but is in no `crash-loop`. The notice lasts until at "
+        "least five minutes after the last restart, or until the node leaves.",
+        state="DEGRADED",
+        allows_service=True,
         shown="always",
         dashboard="news",
         is_expected=lambda _: True,
+        advice=(crash_advice,),
     ),
     Rule(
         "unstable/earlier",

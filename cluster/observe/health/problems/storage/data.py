@@ -53,7 +53,7 @@ alarm is raised.
 
 
 _RESTORE_STEPS: Final = (
-    "if you find that data, stop all nodes",  # A running peer would reject an old disk as outdated.
+    "if you find the old data, stop all nodes",  # A running peer would reject an old disk as outdated.
     "once all nodes are stopped, restart them with that data, which discards the writes on the new disks",
 )
 
