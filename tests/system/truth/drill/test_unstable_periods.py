@@ -116,11 +116,9 @@ def test_failures_at_an_unstable_node_are_no_outage_and_are_not_dismissed() -> N
         cluster.watch(1)
         report = cluster.samples[-1].report
         if nodes_failing_operations(cluster.view.nodes, cluster.now):
-            assert report.effect.is_impaired
-        snapshots = cluster.view_from(Vantage("all"))
-        if nodes_failing_operations(snapshots.nodes, cluster.now):
             failing_s += 1
-            status = assess_health(snapshots, cluster.now)
+            assert report.effect.is_impaired
+            status = assess_health(cluster.view_from(Vantage("all")), cluster.now)
             assert (status.state, bool(status.alarms)) == ("DEGRADED", True)
         incident = scene_incident(Scene(cluster.view, cluster.now))
         assert incident is None or incident.subjects == ("n3",)
