@@ -22,6 +22,7 @@ from cluster.observe.state import rates
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK
+from cluster.observe.state.nodes.stability import is_symptom
 from cluster.observe.view.format import (
     duration,
     joined,
@@ -94,6 +95,8 @@ def _are_failures_explained(assessment: Assessment, failing: list[NodeView]) -> 
     if assessment.nodes_with(*FAILED_DISK) and not assessment.accepts_every_write:
         return True
     for incident in incident_accounts(view, now):
+        if is_symptom(view, incident.record):
+            continue  # The suspicion has ended, but its cause hasn't.
         is_recent = max(incident.ended, incident.stage("back").began) > now - RECENT_FAILURE_US
         if is_recent or (incident.is_network_wide and incident.fault and not incident.ended):
             return True
