@@ -110,7 +110,7 @@ def test_a_serious_or_unrelated_incident_keeps_its_entry(fault) -> None:
 
 @slow
 def test_failures_at_an_unstable_node_are_no_outage_and_are_not_dismissed() -> None:
-    cluster = WatchedCluster(Scenario("one-way", 70, "n3", seed=2)).run_fault(10)
+    cluster = WatchedCluster(Scenario("one-way", 70, "n3", seed=9)).run_fault(10)
     failing_s = 0
     for _ in range(50):
         cluster.watch(1)
