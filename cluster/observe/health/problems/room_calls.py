@@ -28,10 +28,11 @@ def check_room_paths(assessment: Assessment) -> Iterator[Finding]:
     if assessment.is_external or not view.rooms.by_name:
         return
     hosts: list[NodeId] = []
+    unread = assessment.nodes_with("unread")  # Their rooms are unknown.
     blocked = 0
     for side in assessment.sides:
         cuts = cut_peers(view, side.nodes)
-        hosts += [name for name in cuts if view.rooms.instance_counts.get(name)]
+        hosts += [name for name in cuts if view.rooms.instance_counts.get(name) or name in unread]
         blocked += _count_rooms_without_majority(assessment, side, cuts)
     if hosts:
         names = sorted_nodes(hosts)

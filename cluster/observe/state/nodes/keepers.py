@@ -28,9 +28,8 @@ def absent_keepers(live: Sequence[NodeView]) -> tuple[NodeId, ...]:
 
 def _awaits_only_running_keepers(node: NodeView, running: set[NodeId]) -> bool:
     """Return whether a node awaits members only because it is cut off from a running one."""
-    if node.availability is None or node.rejoin_wait:
-        return False
-    return running.issuperset(node.availability.stopped_keepers)
+    keepers = node.availability.stopped_keepers if node.availability else ()
+    return bool(keepers) and running.issuperset(keepers) and not node.rejoin_wait
 
 
 def nodes_with_corrupt_records(live: Sequence[NodeView]) -> list[NodeId]:
