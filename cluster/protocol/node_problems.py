@@ -13,6 +13,7 @@ from typing import Final
 
 from cluster.config import DEMO
 from cluster.facts.node import SnapshotTaken
+from cluster.values.availability import Availability
 from cluster.values.link_evidence import GAP_US
 from cluster.values.members import MemberState, NodeId
 from cluster.values.protection import ProtectionState
@@ -31,6 +32,7 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
     losses = {report.state for report in state.lost_partitions or ()}
     voting, rooms = state.voting, state.room_code or RoomCode()
     protection = state.protection or ProtectionState()
+    links = state.availability or Availability()
     unproven = [state.name] if state.unproven else []
     claims = (member.claim for member in state.members if not member.claim.is_forcibly_removed)
     departed = {claim.name for claim in claims if claim.state is MemberState.LEFT}
@@ -66,7 +68,7 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
         "token-file": protection.token_file_problem is not None,
         "secret-file": protection.has_bad_secret_file,
         # Only a comparison of both ends can tell a firewall from a stall or from packet loss.
-        "partial-link": bool(state.path_problems),
+        "partial-link": bool(state.path_problems or links.silent_peers or links.blocked_ports),
         "peer-restarts": bool(state.repeated_restarts),
     }
 
@@ -77,6 +79,8 @@ def knows_of_alarm(state: SnapshotTaken) -> bool:
     if any(is_present for code, is_present in problems.items() if code not in _NOTICES):
         return True
     if state.rejoin_wait or any(each.is_crash_loop for each in state.repeated_restarts):
+        return True
+    if state.availability is not None and state.availability.silent_peers:
         return True
     expected_states = (MemberState.ALIVE, MemberState.LEFT)
     return any(member.claim.state not in expected_states for member in state.members)
