@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.observe.health.order import rule_for
 from cluster.observe.health.statements import sorted_nodes
-from cluster.observe.recording.alarm_log import Impact, merged_impacts, notable_impacts
+from cluster.observe.recording.alarm_log import Impact, notable_impacts
 from cluster.observe.recording.failed_requests import (
     RUN_FAILURES_MIN,
     RUN_GAP_US,
@@ -135,7 +135,7 @@ def _add_alarms(failures: list[_Failure], history: RecordedHistory) -> None:
     """Add each alarm to the failure that it belongs to, or as a new failure."""
     waiting = sorted(failures, key=lambda each: each.row.began, reverse=True)
     current: list[_Failure] = []
-    for alarm in merged_impacts(notable_impacts(history.problems)):
+    for alarm in notable_impacts(history.problems):
         while waiting and waiting[-1].row.began <= alarm.began + GAP_US:
             current.append(waiting.pop())
         # A loss belongs to the fault that was audited, however long the audit took.
@@ -254,23 +254,31 @@ def _finished_row(failure: _Failure, history: RecordedHistory) -> TroubleRow:
         row = replace(row, ended=0)
     elif row.ended and row.kind != "unstable":  # Its alarm waits for a relapse.
         row = replace(row, ended=failure.until)
-    lead = None
     if row.kind == "alarm":
-        # A cause lasts longer than its effects, and is found from the same reports.
-        lead = min(
-            alarms,
-            key=lambda e: (e.code in SYMPTOMS, e.began - (e.ended or history.end_us), e.rank),
-        )
-        text = f"{lead.impact} ({lead.cause})" if lead.cause else lead.impact
-        row = replace(row, text=text, short=lead.short or lead.impact)
+        lead = _leading_alarm(alarms, history.end_us)
+        row = replace(row, text=_alarm_text(lead), short=lead.short or lead.impact)
+        alarms = [each for each in alarms if each.rank < lead.rank]
     # The recovery of a node doesn't show what else went wrong, or why the row is still open.
     is_outlasted = bool(failure.row.ended) and not row.ended
-    notable = [
-        e
-        for e in alarms
-        if e.code not in SYMPTOMS or _is_outage(e) or (is_outlasted and not e.ended)
-    ]
+    notable = [each for each in alarms if _is_notable(each) or (is_outlasted and not each.ended)]
     worst = min(notable, key=lambda each: (bool(each.ended), each.rank), default=None)
-    if worst is not None and worst is not lead:
-        row = replace(row, text=f"{row.text}. {worst.impact}", short=row.short or row.text)
+    if worst is not None:
+        row = replace(row, text=f"{row.text}. {_alarm_text(worst)}", short=row.short or row.text)
     return row
+
+
+def _is_notable(alarm: Impact) -> bool:
+    """Return whether an alarm says more than that a node was out of contact."""
+    is_active = not alarm.ended and alarm.code != "member-away"
+    return is_active or alarm.code not in SYMPTOMS or _is_outage(alarm)
+
+
+def _leading_alarm(alarms: Sequence[Impact], end_us: int) -> Impact:
+    """Return the worst of the alarms that lasted long, and prefer a cause to its effects."""
+    longest_us = max((each.ended or end_us) - each.began for each in alarms)
+    lasting = (each for each in alarms if 2 * ((each.ended or end_us) - each.began) >= longest_us)
+    return min(lasting, key=lambda each: (each.code in SYMPTOMS and not each.cause, each.rank))
+
+
+def _alarm_text(alarm: Impact) -> str:
+    return f"{alarm.impact} ({alarm.cause})" if alarm.cause else alarm.impact

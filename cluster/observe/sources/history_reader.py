@@ -24,11 +24,12 @@ from cluster.observe.sources.history import with_former_masters
 from cluster.observe.sources.own_clusters import with_launcher
 from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.view.model import ClusterView
+from cluster.values.members import NodeId
 
 STEP_US: Final = SECOND
-STRIDE: Final = 4
-"""Steps between two checks of a calm past, because a check costs as much as four steps. The steps in
-between are checked only if the alarms have changed, so a shorter alarm without an event can be missed.
+STRIDE: Final = 6
+"""Steps between two checks of a calm past, because a check costs as much as four folded steps. The steps in
+between are checked only if the alarms have changed, so a shorter alarm without an event or an error can be missed.
 """
 _ROUTINE: Final = (PulseReported, SnapshotTaken, HintStored, HintsDelivered, ProbeMissed)
 
@@ -48,13 +49,15 @@ class HistoryReader:
 
     def _read_past(self, past: Sequence[Fact]) -> None:
         unchecked: list[ClusterView] = []
+        with_errors: set[NodeId] = set()
         for facts in _steps(past):
             view = self._view = fold(self._view, facts)
             self._log.add(facts, view, view.at)
             if not _can_check(view, view.at):
                 continue
             unchecked.append(view)
-            is_calm = all(isinstance(each.payload, _ROUTINE) for each in facts)
+            earlier, with_errors = with_errors, {each.node for each in facts if _has_errors(each)}
+            is_calm = with_errors <= earlier and all(isinstance(f.payload, _ROUTINE) for f in facts)
             if len(unchecked) >= STRIDE or not is_calm or not self._log.alarms.checked_at:
                 self._check(unchecked)
                 unchecked = []
@@ -97,6 +100,13 @@ def _steps(facts: Sequence[Fact]) -> Iterator[Sequence[Fact]]:
             start, due = index, (fact.at // STEP_US + 1) * STEP_US
     if facts:
         yield facts[start:]
+
+
+def _has_errors(fact: Fact) -> bool:
+    report = fact.payload
+    if not isinstance(report, PulseReported):
+        return False
+    return bool(report.disk_error or report.path_problems or report.rates.key_requests.failed)
 
 
 def _can_check(view: ClusterView, now: int) -> bool:

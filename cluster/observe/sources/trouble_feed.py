@@ -88,12 +88,16 @@ class SourceWithTrouble:
         finally:
             await cancel_and_wait(following)
 
+    @property
+    def _backlog(self) -> int:
+        return len(self._arrived) + sum(len(step.facts) for step in self._steps)
+
     async def _follow(self) -> None:
         while not (self._past or self._arrived):  # noqa: ASYNC110
             await asyncio.sleep(STEP_S)
         analyzing = asyncio.create_task(self._analyze(), name="trouble worker")
         try:
-            while not analyzing.done() and sum(len(s.facts) for s in self._steps) < _BACKLOG_FACTS:
+            while not analyzing.done() and self._backlog < _BACKLOG_FACTS:
                 due_s = asyncio.get_running_loop().time() + STEP_S
                 await asyncio.sleep(STEP_S)
                 # After a stall of this process, the nodes' reports are still in the sockets.

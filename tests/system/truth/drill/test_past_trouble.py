@@ -157,3 +157,17 @@ def test_the_active_alarms_are_those_of_status() -> None:
 )
 def test_wording_of_the_limits(trouble, text) -> None:
     assert coverage_texts(trouble, str)[0] == text
+
+
+@pytest.mark.long
+def test_no_stride_skips_a_brief_error() -> None:
+    cluster = WrittenCluster()
+    cluster.simulation.run(10)
+    for calm_s in range(12, 18):
+        cluster.world.host("n3").disk.full = True
+        cluster.simulation.client("n1").put(f"a{calm_s}", b"x")
+        cluster.simulation.run(1)
+        cluster.world.host("n3").disk.full = False
+        cluster.simulation.client("n1").put(f"b{calm_s}", b"x")
+        cluster.simulation.run(calm_s)
+    assert [row.nodes for row in past_trouble(cluster).rows] == 6 * [("n3",)]
