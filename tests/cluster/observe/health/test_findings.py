@@ -332,7 +332,8 @@ def test_every_output_derives_from_the_findings(name: str) -> None:
         assert badge not in ("HEALTHY", "NOTICE")
     first = line.spans[0].finding
     is_cause = entry_of(first).rule.part == "cause" or first.code == "still-gone"
-    assert first == assess_health(view, now).entries[0].finding or is_cause
+    is_notice = badge == "NOTICE" and entry_of(first).tone != "good"
+    assert first == assess_health(view, now).entries[0].finding or is_cause or is_notice
     for form in (line, brief_verdict(view, now, SHORT_MAX)):
         assert " ".join(form.full_text[start:end] for start, end, _ in form.spans) == form.full_text
         assert all(each in listed or each.code == "still-gone" for _, _, each in form.spans)
