@@ -28,6 +28,7 @@ from cluster.observe.health.problems.nodes.instability import are_restarts_injec
 from cluster.observe.health.rule import ClusterState, Rule
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment, assess
+from cluster.observe.state.data.coverage import nodes_failing_operations
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.stability import might_relapse, recently_heard, unstable_nodes
 from cluster.observe.state.requirements import health_evidence
@@ -93,7 +94,7 @@ class Entry(NamedTuple):
 
     @property
     def is_lasting_notice(self) -> bool:
-        """Whether the finding stands for alarms that come and go, which mustn't change the badge."""
+        """Whether the finding is a notice that stands for the alarms that come and go during it."""
         return bool(self.rule.absorbs) and not self.finding.alarm
 
     @property
@@ -211,7 +212,7 @@ def run_health_checks(
             shown = [entry for entry in shown if entry not in generic]
         shown.sort(key=lambda entry: headlines.index(entry) if entry in headlines else len(alarms))
     state = _badge(assessment, current)
-    if state == "DEGRADED" and all(entry.is_lasting_notice for entry in headlines):
+    if state == "DEGRADED" and not _has_notable_alarm(assessment, headlines):
         state = "UNVERIFIED" if unverified else "NOTICE"
     if not assessment.is_external:
         shown = _with_faults_before_good_news(shown)
@@ -465,6 +466,15 @@ def _badge(assessment: Assessment, entries: Sequence[Entry]) -> ClusterState:
     if _has_running_stage(assessment.view, assessment.now):
         return "RECOVERING"
     return "HEALTHY"
+
+
+def _has_notable_alarm(assessment: Assessment, headlines: Sequence[Entry]) -> bool:
+    """Return whether an alarm justifies DEGRADED. The suspicions that come and go during an
+    instability would make the badge flicker, so they count only while requests fail.
+    """
+    if any(not entry.is_lasting_notice for entry in headlines):
+        return True
+    return bool(headlines and nodes_failing_operations(assessment.view.nodes, assessment.now))
 
 
 def _has_running_stage(view: ClusterView, now: int) -> bool:

@@ -85,7 +85,7 @@ def _build_status_line(view: ClusterView, now: int, is_ready: bool | None) -> St
     layout = _Layout(view, now, report, TEXT_MAX, is_dashboard=False)
     sentences = layout.cause_and_effect(report.entries)
     if not sentences:
-        first = _labelled(view, report, layout.sentence(report.entries[0]), is_ready=is_ready)
+        first = _labelled(view, report, layout.sentence(_leading_entry(report)), is_ready=is_ready)
         sentences = layout.with_details([first], report.entries)
     fitting = len(sentences)
     for entry in report.entries:
@@ -107,6 +107,13 @@ def _build_status_line(view: ClusterView, now: int, is_ready: bool | None) -> St
     )
 
 
+def _leading_entry(report: HealthReport) -> Entry:
+    """Return the first finding, except that the reason for NOTICE precedes the good news."""
+    if report.state == "NOTICE" and _is_serving(report):
+        return next((each for each in report.entries if each.tone != "good"), report.entries[0])
+    return report.entries[0]
+
+
 def _labelled(
     view: ClusterView, report: HealthReport, first: Sentence, *, is_ready: bool | None
 ) -> Sentence:
@@ -118,7 +125,7 @@ def _labelled(
         label = "Not ready"
     elif report.unverified:
         label = "Unverified"
-    elif not is_healthy and not (report.state == "NOTICE" and _is_serving(report)):
+    elif not is_healthy and report.state != "NOTICE":
         return first
     elif is_ready and report.state == "RECOVERING":
         label = "Ready"

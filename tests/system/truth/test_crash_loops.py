@@ -36,8 +36,7 @@ def leading_codes(cluster: DrillCluster) -> set[str]:
     for view in (cluster.view_from(ALL), cluster.view_from(ALL, is_dashboard=True)):
         assert not list(advice_errors(view, cluster.now, running=cluster.running))
         lines = [brief_verdict(view, cluster.now, width) for width in (66, 106)]
-        if assess_health(view, cluster.now).entries[0].rule.part != "service":
-            lines.append(verdict(view, cluster.now))
+        lines.append(verdict(view, cluster.now))
         codes.update(line.spans[0].finding.code for line in lines)
     return codes
 

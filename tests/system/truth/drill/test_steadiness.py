@@ -58,13 +58,12 @@ def lossy() -> WatchedCluster:
         pytest.param(Scenario("one-way", 60), "node", marks=slow),
         pytest.param(Scenario("everywhere", 20), "network", marks=slow),
         pytest.param(Scenario("pauses", 2, architecture="failover"), "pauses", marks=slow),
-        pytest.param(Scenario("crashes", 4), "crashes", marks=slow),
     ],
 )
 def test_every_observer_keeps_one_headline(scenario, subcode) -> None:
     cluster = WatchedCluster(scenario).run_fault(45)
     assert "NETWORK SPLIT" not in map(badge, cluster.samples)
-    assert count_changes(cluster.samples, steady_badge) <= (6 if subcode == "crashes" else 4)
+    assert count_changes(cluster.samples, steady_badge) <= 4
     settled = [*cluster.samples[21 * SAMPLES_PER_S :], *cluster.open_late_observers()]
     assert count_changes(settled, headline) == 0
     for sample in settled:
@@ -84,6 +83,17 @@ def test_every_observer_keeps_the_alarm_of_a_cut_link() -> None:
         expected = ("DEGRADED", "links-missing", "no-response", cluster.faulty)
         assert (badge(sample), *lead(sample)) == expected
         assert not is_unstable(sample)
+
+
+@pytest.mark.long
+@slow
+def test_a_crash_loop_keeps_its_headline_and_its_badge() -> None:
+    cluster = WatchedCluster(Scenario("crashes", 4)).run_fault(60)
+    assert count_changes(cluster.samples, steady_badge) <= 6
+    for sample in cluster.samples[21 * SAMPLES_PER_S : 34 * SAMPLES_PER_S]:
+        assert lead(sample) == (UNSTABLE, "crashes", cluster.faulty)
+    for sample in [*cluster.samples[36 * SAMPLES_PER_S :], *cluster.open_late_observers()]:
+        assert (badge(sample), *lead(sample)) == ("DEGRADED", "crash-loop", "", cluster.faulty)
 
 
 @pytest.mark.long
