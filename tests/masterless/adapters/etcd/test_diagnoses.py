@@ -328,11 +328,11 @@ async def test_compaction_advice_restores_writes(tmp_path: Path, server: str) ->
         for _ in range(200):
             members.etcdctl("put", "key", "x" * 30_000)
 
-    def follow_advice() -> None:
+    def follow_advice(defragment: str) -> None:
         fields = members.etcdctl("endpoint", "status", "--write-out=fields")
         (revision,) = re.findall(r'"Revision" : (\d+)', fields)
         members.etcdctl("compact", "--physical", revision)
-        members.etcdctl("defrag", "--cluster")
+        subprocess.run(shlex.split(defragment), check=True, timeout=30)
 
     try:
         async with watching(f"etcd://{members.address()}") as seen:
@@ -340,8 +340,8 @@ async def test_compaction_advice_restores_writes(tmp_path: Path, server: str) ->
             with pytest.raises(subprocess.CalledProcessError):
                 await asyncio.to_thread(fill)
             await seen.until("the alarm", lambda: seen.reports("writes-refused/full-"))
-            (disarm,) = re.findall(r"`(.+?)`", seen.view.adapter_findings[0].next_step)
-            await asyncio.to_thread(follow_advice)
+            defragment, disarm = re.findall(r"`(.+?)`", seen.view.adapter_findings[0].next_step)
+            await asyncio.to_thread(follow_advice, defragment)
             await seen.until("space", lambda: seen.reports("writes-refused/alarm-still-set"))
             await asyncio.to_thread(subprocess.run, shlex.split(disarm), check=True, timeout=30)
             await seen.until("no alarm", lambda: seen.is_healthy(1))
