@@ -139,7 +139,7 @@ def test_only_the_advice_for_a_demo_mentions_its_keys() -> None:
         assert ("press s" in step, "--data" in step) == (launcher == "demo", launcher == "up")
 
 
-def test_a_crash_loop_is_a_notice_beside_a_healthy_verdict() -> None:
+def test_a_crash_loop_is_an_alarm_from_the_third_restart() -> None:
     observer = LateObserver(Schedule([], nodes=3))
     starts: list[int] = []
     for restarts in range(1, 5):
@@ -148,13 +148,12 @@ def test_a_crash_loop_is_a_notice_beside_a_healthy_verdict() -> None:
         observer.play([4])
         for view in (observer.status(), observer.dashboard()):
             report = build_status(view, observer.now)
-            notices = [each for each in report.notices if each.subcode == "restarts"]
-            assert report.fine
-            assert [each.nodes for each in notices] == ([["n3"]] if restarts >= 3 else [])
-    (notice,) = notices
-    assert re.findall(r"\b\d+", notice.text)[:2] == ["4", str((starts[-1] - starts[0]) // SECOND)]
-    assert notice.text in report.verdict
-    assert notice.text in screen_text(observer, "overview")
+            expected = [("crash-loop", ["n3"])] if restarts >= 3 else []
+            assert [(each.word, each.nodes) for each in report.reasons] == expected
+    (alarm,) = report.reasons
+    assert re.findall(r"\b\d+", alarm.text)[:2] == ["4", str((starts[-1] - starts[0]) // SECOND)]
+    assert alarm.text in report.verdict
+    assert alarm.impact in screen_text(observer, "overview")
 
 
 def test_failures_that_have_ended_are_not_reported_as_present() -> None:
