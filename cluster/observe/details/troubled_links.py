@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cluster.observe.health.problems.connectivity.network import reported_path_problems
+from cluster.observe.health.problems.connectivity.direct_links import silent_links
+from cluster.observe.health.problems.connectivity.network import (
+    blocked_ports,
+    reported_path_problems,
+)
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.nodes.stability import instabilities
 from cluster.observe.state.sides import blocked_links
@@ -29,9 +33,14 @@ class TroubledLink(NamedTuple):
 def troubled_links(view: ClusterView, now: int) -> list[TroubledLink]:
     """Return each link with its most specific problem. A link to a stopped node isn't troubled."""
     found = [(source, target, "cut") for source, target in blocked_links(view)]
+    assessment = assess(view, now)
+    for one, other in sorted(silent_links(assessment)):
+        if (one, other, "cut") not in found and (other, one, "cut") not in found:
+            found += (one, other, "no response"), (other, one, "no response")
     if any(node.path_problems for node in view.nodes.values()):
-        for kind, paths in reported_path_problems(assess(view, now)).items():
+        for kind, paths in reported_path_problems(assessment).items():
             found += ((each.node, each.problem.peer, _PATH_PROBLEMS[kind]) for each in paths)
+    found += ((each.node, each.problem.peer, "port blocked") for each in blocked_ports(assessment))
     for period in instabilities(view, now):
         if period.kind == "link":
             one, other = period.nodes

@@ -15,6 +15,7 @@ from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, diagnosed_finding, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
+from cluster.observe.state.nodes.forgotten import find_forget_conflict
 from cluster.observe.state.reachability import silent_peers
 from cluster.observe.view.format import counted, joined
 from cluster.observe.wording.commands import gossip_ports_text, heal_command
@@ -30,6 +31,8 @@ def silent_links(assessment: Assessment) -> set[tuple[NodeId, ...]]:
             side = assessment.side_of(peer)
             if side is not None and node.name in side.nodes:
                 links.add(sorted_nodes((node.name, peer)))
+    if links and find_forget_conflict(assessment.view, assessment.now) is not None:
+        return set()  # A node ignores the pings of a peer that it has forgotten.
     return links
 
 

@@ -87,15 +87,20 @@ def check_network(assessment: Assessment) -> list[Finding]:
     return alarms
 
 
-def check_ports(assessment: Assessment) -> Iterator[Finding]:
-    """Report the nodes that accept no connection, but have connected to their peers themselves."""
-    paths = [
+def blocked_ports(assessment: Assessment) -> list[ReportedPathProblem]:
+    """Return the failed tests of peers' ports that no fault, outage or packet loss explains."""
+    return [
         ReportedPathProblem(node.name, problem)
         for node in assessment.live_nodes
         for problem in (node.availability.blocked_ports if node.availability else ())
         if not _is_due_to_fault_or_outage(assessment, node, problem)
         and not has_unstable_link(assessment.view, assessment.now, (node.name, problem.peer))
     ]
+
+
+def check_ports(assessment: Assessment) -> Iterator[Finding]:
+    """Report the nodes that accept no connection, but have connected to their peers themselves."""
+    paths = blocked_ports(assessment)
     if not paths:
         return
     names = sorted_nodes(path.problem.peer for path in paths)

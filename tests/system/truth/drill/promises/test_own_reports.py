@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import LOCAL
+from cluster.observe.details.troubled_links import troubled_links
 from cluster.observe.health.findings import assess_health
 from cluster.protocol.messages import UpdateRequest
 from cluster.protocol.records.crdt import CounterAdd
@@ -61,6 +62,8 @@ def test_link_that_drops_every_packet_is_an_alarm_until_it_is_repaired() -> None
     silent = {name: report.silent_peers for name, report in reports(cluster).items()}
     assert silent == {"n1": ("n3",), "n2": (), "n3": ("n1",), "n4": (), "n5": ()}
     assert alarm_names(cluster) == ["links-missing/no-response"]
+    links = troubled_links(cluster.view_from(Vantage("all")), cluster.now)
+    assert links == [("n1", "n3", "no response", True)]
     cluster.do("uncut")
     cluster.wait(1)
     assert alarm_names(cluster) == []
