@@ -134,7 +134,7 @@ def run(*words: str) -> subprocess.CompletedProcess[str]:
 def nodes() -> Generator[list[dict[str, Any]]]:
     """Start four nodes and wait until they agree on the membership."""
     with subprocess.Popen(
-        [*COMMAND, "up", "4", "--json"],
+        [*COMMAND, "up", "4", "--json", "--profile", "demo"],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,  # Discard the message that `up` prints when a node is killed.
