@@ -73,6 +73,17 @@ class RecordedHistory(Struct):
         periods = enumerate(self.unstable_periods)
         return next((index for index, each in periods if each.explains(incident)), None)
 
+    def is_in_crash_loop(self, name: NodeId, at: int) -> bool:
+        """Return whether an unstable period has the restarts of a node at this time."""
+        spans = (each.instability for each in self.unstable_periods)
+        return any(p.kind == "crashes" and name in p.nodes and p.was_active_at(at) for p in spans)
+
+    def repeats_period(self, impact: Impact) -> bool:
+        """Return whether an alarm only says what an unstable period says."""
+        if impact.code != "crash-loop":
+            return False
+        return all(self.is_in_crash_loop(name, impact.began) for name in impact.nodes)
+
 
 class HistoryLog:
     """Collects a history step by step. The caller decides which steps get a health check."""

@@ -101,6 +101,9 @@ def _rows_of_events(history: RecordedHistory) -> list[TroubleRow]:
             continue
         if history.period_index(incident) is not None:
             continue
+        is_last_restart = incident.restarted and not incident.ended and not incident.returned_empty
+        if is_last_restart and history.is_in_crash_loop(incident.subject, incident.began):
+            continue
         account = account_of(view, now, incident)
         label = fault_label(account)
         is_undated = (incident.subject, incident.began) in history.undated
@@ -261,6 +264,7 @@ def _finished_row(failure: _Failure, history: RecordedHistory) -> TroubleRow:
     # The recovery of a node doesn't show what else went wrong, or why the row is still open.
     is_outlasted = bool(failure.row.ended) and not row.ended
     notable = [each for each in alarms if _is_notable(each) or (is_outlasted and not each.ended)]
+    notable = [each for each in notable if not history.repeats_period(each)]
     worst = min(notable, key=lambda each: (bool(each.ended), each.rank), default=None)
     if worst is not None:
         row = replace(row, text=f"{row.text}. {_alarm_text(worst)}", short=row.short or row.text)

@@ -134,7 +134,7 @@ def _period_section(
 
 def _episodes(history: RecordedHistory) -> list[_Episode]:
     episodes: list[_Episode] = []
-    impacts = notable_impacts(history.problems)
+    impacts = [e for e in notable_impacts(history.problems) if not history.repeats_period(e)]
     listed = (each for each in history.incidents if history.period_index(each) is None)
     accounts = [account_of(history.view, history.end_us, each) for each in listed]
     for item in sorted([*impacts, *accounts], key=lambda each: each.began):

@@ -13,7 +13,7 @@ from cluster.observe.view.trouble import TroubleList
 from cluster.observe.wording.trouble_list import coverage_texts
 from cluster.runtime.http_api.http_client import HANGS
 from masterless.cli.text.incidents import build_incidents_document, history_of_running_nodes
-from tests.system.truth.drill.listing import Recorded
+from tests.system.truth.drill.listing import Recorded, listing
 from tests.system.truth.drill.written_cluster import WrittenCluster
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 
@@ -171,3 +171,14 @@ def test_no_stride_skips_a_brief_error() -> None:
         cluster.simulation.client("n1").put(f"b{calm_s}", b"x")
         cluster.simulation.run(calm_s)
     assert [row.nodes for row in past_trouble(cluster).rows] == 6 * [("n3",)]
+
+
+@pytest.mark.long
+def test_a_crash_loop_is_one_row() -> None:
+    cluster = WrittenCluster(nodes=4)
+    cluster.play([20, *5 * [("kill", "n3"), 4, ("start", "n3"), 6]])
+    for waited_s in (5, 200):
+        cluster.simulation.run(waited_s)
+        (row,) = past_trouble(cluster).rows
+        assert (row.kind, row.nodes, bool(row.ended)) == ("unstable", ("n3",), waited_s > 5)
+    assert len(listing(cluster)[2]) == 1
