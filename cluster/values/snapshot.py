@@ -305,6 +305,11 @@ class DiskUsage(Struct, frozen=True, array_like=True, gc=False):
         """The space for new values, on the disk and in the data file."""
         return self.free_bytes + self.reusable_bytes
 
+    @property
+    def is_mostly_other_files(self) -> bool:
+        """Whether other files take most of the volume, so that they should go before any key does."""
+        return 2 * (self.data_bytes + self.free_bytes) < self.volume_bytes
+
 
 TransferState = Literal["queued", "running", "waiting", "cancelled"]
 

@@ -20,7 +20,7 @@ class UsageMeter:
     def __init__(self, path: Path, reusable_bytes: Callable[[], int]) -> None:
         self.latest: DiskUsage | None = None
         """The latest measurement, or None if there is none yet or it failed."""
-        self._file = path / DATA_FILE
+        self._path = path
         self._reusable_bytes = reusable_bytes
         self._stopped = threading.Event()
         self._is_due = threading.Event()
@@ -43,18 +43,20 @@ class UsageMeter:
 
     def _measure_until_stopped(self) -> None:
         while not self._stopped.is_set():
-            self.latest = self._measure()
+            self.latest = measure_usage(self._path, self._reusable_bytes)
             self._is_due.wait(INTERVAL_S)
             self._is_due.clear()
 
-    def _measure(self) -> DiskUsage | None:
-        try:
-            file, disk = os.stat(self._file), os.statvfs(self._file)
-        except OSError:
-            return None  # `DiskHealth` reports a missing file.
-        return DiskUsage(
-            data_bytes=file.st_size,
-            free_bytes=disk.f_bavail * disk.f_frsize,
-            reusable_bytes=self._reusable_bytes(),
-            volume_bytes=disk.f_blocks * disk.f_frsize,
-        )
+
+def measure_usage(path: Path, reusable_bytes: Callable[[], int]) -> DiskUsage | None:
+    """Measure a data directory, or return None if that fails."""
+    try:
+        file, disk = os.stat(path / DATA_FILE), os.statvfs(path / DATA_FILE)
+    except OSError:
+        return None  # `DiskHealth` reports a missing file.
+    return DiskUsage(
+        data_bytes=file.st_size,
+        free_bytes=disk.f_bavail * disk.f_frsize,
+        reusable_bytes=reusable_bytes(),
+        volume_bytes=disk.f_blocks * disk.f_frsize,
+    )

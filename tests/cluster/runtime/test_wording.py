@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from random import Random
 from typing import Never
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -32,6 +33,7 @@ from cluster.runtime.storage.health import DiskHealth
 from cluster.runtime.storage.store import Store
 from cluster.util.text_files import SecretError
 from cluster.values.members import Address, NodeId
+from cluster.values.snapshot import DiskUsage
 from tests.cluster.runtime.failures import INVALID_OPTIONS
 from tests.cluster.runtime.network.linked_nodes import exchanges, ping, raw
 from tests.cluster.runtime.soon import soon
@@ -81,7 +83,12 @@ def store_messages(path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]
         yield message.replace(f"-R {os.geteuid()} ", "-R UID ")
     yield rejection().replace(f" {os.getpid()}.", " PID.")
     monkeypatch.setattr(DiskHealth, "_has_space", lambda _health: False)
-    yield store.health.describe_commit_error(OSError())
+    for data_bytes in (5, 200):
+        usage = DiskUsage(data_bytes, 0, volume_bytes=210)
+        monkeypatch.setattr(
+            "cluster.runtime.storage.health.measure_usage", Mock(return_value=usage)
+        )
+        yield store.health.describe_commit_error(OSError())
     moved = path.rename(path.with_name("moved"))
     yield store.health.missing_file_error()
     moved.rename(path)

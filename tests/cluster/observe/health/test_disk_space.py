@@ -71,6 +71,20 @@ def test_status_compares_the_data_with_its_volume(disk_error: str) -> None:
     assert str(status).count("data takes 3.0 MB of the volume's 50.0 GB") == 1
 
 
+@pytest.mark.parametrize(("data_bytes", "has_other_files"), [(5 * MB, True), (200 * MB, False)])
+def test_keys_are_deleted_only_if_they_fill_the_volume(data_bytes, has_other_files) -> None:
+    facts = snapshots(DiskUsage(data_bytes, 0, volume_bytes=210 * MB))
+    first, second = advice_steps(fold(ClusterView(), facts), facts[-1].at)
+    assert ("other files" in first.text) == has_other_files
+    assert ("keys" in second.text) != has_other_files
+
+
+def test_the_notice_separates_free_space_from_reusable_space() -> None:
+    facts = snapshots(DiskUsage(5 * MB, 0, reusable_bytes=45_000))
+    status = Status(fold(ClusterView(), facts), facts[-1].at)
+    assert "0 B is free (plus 45 kB inside the data file)" in " ".join(str(status).split())
+
+
 @pytest.mark.parametrize("size", [(80, 24), (120, 36)])
 def test_status_and_the_node_screen_have_both_figures(size: tuple[int, int]) -> None:
     facts = snapshots(DiskUsage(3 * MB, 250 * GB))

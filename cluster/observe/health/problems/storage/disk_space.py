@@ -15,6 +15,7 @@ from cluster.observe.view.model import NodeView
 from cluster.protocol.node_problems import is_disk_low
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
+from cluster.values.snapshot import DiskUsage
 
 
 def data_share_text(node: NodeView) -> str:
@@ -28,25 +29,29 @@ def data_share_text(node: NodeView) -> str:
 
 
 def check_disk_space(assessment: Assessment) -> Iterator[Finding]:
-    free_bytes: dict[NodeId, int] = {}
+    low: dict[NodeId, DiskUsage] = {}
     for node in assessment.live_nodes:
         usage = node.disk_usage
         if usage and is_disk_low(usage) and not refuses_writes(node, assessment.now):
-            free_bytes[node.name] = usage.available_bytes
-    if not free_bytes:
+            low[node.name] = usage
+    if not low:
         return
-    fullest = assessment.view.nodes[min(free_bytes, key=free_bytes.__getitem__)]
-    names, least = joined(list(free_bytes)), format_bytes(free_bytes[fullest.name])
-    impact = f"Disk space is low on {names}"
-    cause = f"{least} is left" if len(free_bytes) == 1 else f"the fullest disk has {least} left"
-    if share := data_share_text(fullest):
+    fullest = min(low, key=lambda name: low[name].available_bytes)
+    usage, names = low[fullest], joined(list(low))
+    free = format_bytes(usage.free_bytes)
+    cause = f"{free} is free" if len(low) == 1 else f"the fullest disk has {free} free"
+    if usage.reusable_bytes > usage.free_bytes:
+        cause += f" (plus {format_bytes(usage.reusable_bytes)} inside the data file)"
+    if share := data_share_text(assessment.view.nodes[fullest]):
         cause += f", and the {share}"
-    yield diagnosed_finding(
-        "disk-low",
-        impact,
-        cause,
-        nodes=tuple(free_bytes),
-    ).with_steps([f"enlarge the disk of {names}", "alternatively, delete unneeded keys"])
+    steps = [f"enlarge the disk of {names}", "alternatively, delete unneeded keys"]
+    if crowded := [name for name in low if low[name].is_mostly_other_files]:
+        steps = [
+            f"remove the other files that fill the disk of {joined(crowded)}",
+            f"alternatively, enlarge the disk of {names}",
+        ]
+    impact = f"Disk space is low on {names}"
+    yield diagnosed_finding("disk-low", impact, cause, nodes=tuple(low)).with_steps(steps)
 
 
 RULES: Final = (
