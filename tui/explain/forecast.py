@@ -7,7 +7,7 @@ configuration, such as the delay before a dead node leaves the ring.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Final, NamedTuple
 
 from msgspec import Struct
@@ -73,8 +73,6 @@ down.
 """
 SAME_SECRET: Final = "once the secrets match"
 """Text shown instead of a time for events that wait until all nodes use the same secret."""
-WRITABLE: Final = "once their disks accept writes"
-"""Text shown instead of a time for events that wait for free disk space or a higher limit."""
 UNTIL_STOPPED: Final = {True: "until you stop it", False: "until stopped"}
 """Text for how long an injected network fault lasts, keyed by whether the viewer can stop the
 fault.
@@ -221,12 +219,19 @@ def _transfer_forecasts(assessment: Assessment) -> list[TimedForecast]:
             amount = singular_or_plural(names, "its master's data", "their masters' data")
         event = f"{with_verb(names, 'copies', 'copy')} {amount}"
         if is_refused:
-            due.append((assessment.now + _UNSCHEDULED_US, EventForecast(WRITABLE, event)))
+            due.append(
+                (assessment.now + _UNSCHEDULED_US, EventForecast(_once_writable(names), event))
+            )
             continue
         if reason:
             event = f"{with_verb(names, 'is', 'are')} waiting for {reason} before copying {amount}"
         due.append((assessment.now, EventForecast(NOW, event)))
     return due
+
+
+def _once_writable(names: Iterable[NodeId]) -> str:
+    """Return the text shown instead of a time for events that wait for the disks of these nodes."""
+    return f"once {joined(sorted(names, key=natural_sort_key))} can store writes"
 
 
 def _network_fault_forecasts(scene: Scene) -> list[TimedForecast]:
@@ -449,7 +454,7 @@ def _hint_delivery_forecasts(scene: Scene, assessment: Assessment) -> list[Timed
     for at, when, counts in (
         (scene.now, NOW, deliverable),
         (scene.now + _UNSCHEDULED_US, RECONNECTED, across),
-        (scene.now + _UNSCHEDULED_US, WRITABLE, refused),
+        (scene.now + _UNSCHEDULED_US, _once_writable(refused), refused),
     ):
         if counts:
             subject = with_verb(sorted(counts, key=natural_sort_key), "receives", "receive")

@@ -32,7 +32,7 @@ from tests.cluster.observe.scenarios import (
 from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import MS, SECOND
 from tui.explain.claims import check_guarantees, check_read_write_guarantees
-from tui.explain.forecast import WRITABLE, upcoming_events
+from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
 from tui.screens.overview.screen import paint
 
@@ -107,8 +107,8 @@ def test_failing_reads_are_reported_with_failing_writes() -> None:
 def test_replicas_for_a_full_disk_wait_until_it_is_writable() -> None:
     due = upcoming_events(Scene(*SCENARIOS["hints-for-a-full-disk"]()))
     assert [(each.when, figures(each.what)) for each in due] == [
-        (WRITABLE, ["n3", "4"]),
-        (WRITABLE, ["n3", "7"]),
+        ("once n3 can store writes", ["n3", "4"]),
+        ("once n3 can store writes", ["n3", "7"]),
     ]
 
 
