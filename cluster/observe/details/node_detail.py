@@ -22,10 +22,10 @@ from cluster.observe.state.nodes.node_states import node_state, state_predicate
 from cluster.observe.state.rates import (
     ALL_KINDS,
     complete_slots,
+    counted_rate,
     current_latency,
     current_rate,
     format_latency,
-    format_rate,
     latency_series,
     total_series,
 )
@@ -243,7 +243,7 @@ def _healthy_node_phrases(
     if down := [name for name, belief in node.beliefs.items() if belief.state in unreachable]:
         parts.append(f"can't reach {join_spaced(down)}")
     if load := current_rate([node], now, operations_per_second):
-        parts.append(f"coordinates {format_rate(load)} operations per second")
+        parts.append(f"coordinates {counted_rate(load, 'operation')}")
     return parts
 
 

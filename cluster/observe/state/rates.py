@@ -52,6 +52,12 @@ def format_rate(rate: float) -> str:
     return short_number(rate).removesuffix(".0")
 
 
+def counted_rate(rate: float, noun: str) -> str:
+    """Return a rate in words, such as "1 write per second" or "0.7 writes per second"."""
+    number = format_rate(rate)
+    return f"{number} {noun}{'' if number == '1' else 's'} per second"
+
+
 def format_latency(ms: float) -> str:
     us = round(ms * 1_000)
     return latency(us) if us >= LATENCY_MIN_US else "<0.1 ms"
