@@ -185,7 +185,11 @@ async def test_a_dead_node_gets_a_next_step(architecture) -> None:
     assert "n4" in first
     assert any("empty data directory" in step for step in replacement)
     assert any("forget" in step for step in replacement) == (architecture == "masterless")
-    shown = "A second master" if architecture == "failover" else "n4 (10.0.0.4:7000) has stopped"
+    shown = (
+        "A second master"
+        if architecture == "failover"
+        else "n4 (gossip address 10.0.0.4:7000) has stopped"
+    )
     assert shown in screen_text(scene, "overview", 80, 24)
 
 

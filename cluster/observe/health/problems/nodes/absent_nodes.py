@@ -285,11 +285,11 @@ def _added_nodes(assessment: Assessment, names: Sequence[NodeId]) -> list[NodeId
 
 
 def _with_addresses(view: ClusterView, names: Sequence[NodeId]) -> str:
-    """List nodes with their gossip addresses, as in "n3 (10.0.0.3:7400)"."""
+    """List nodes with their gossip addresses, as in "n3 (gossip address 10.0.0.3:7400)"."""
     labels: list[NodeId] = []
     for name in names:
         address = view.nodes[name].gossip
-        labels.append(NodeId(f"{name} ({address})") if address else name)
+        labels.append(NodeId(f"{name} (gossip address {address})") if address else name)
     return joined(labels, len(labels))
 
 
