@@ -59,7 +59,7 @@ def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
     steps: list[AdviceStep] = []
     for advice in sorted(positions, key=positions.__getitem__):
         steps += advice(Case(assessment, findings_by_advice.get(advice, []), alarms))
-    return sorted(steps, key=_urgency)
+    return _in_order(steps)
 
 
 def printed_advice(
@@ -72,7 +72,7 @@ def printed_advice(
     combined = [*_steps_of_alarms(view, now, headline), *(steps if applicable_steps(steps) else ())]
     distinct: list[AdviceStep] = []
     seen: set[str] = set()
-    for step in sorted(combined, key=_urgency):
+    for step in _in_order(combined):
         if actions := tuple(action for action in step.actions if action not in seen):
             distinct.append(step._replace(text=" ".join(actions), parts=actions))
             seen.update(actions)
@@ -93,6 +93,13 @@ def _steps_of_alarms(view: ClusterView, now: int, headline: str) -> Iterator[Adv
         if later:
             is_destructive = rule_for(alarm.code, alarm.subcode).has_last_resort
             yield AdviceStep.of_parts(later, nodes=alarm.nodes, is_destructive=is_destructive)
+
+
+def _in_order(steps: Sequence[AdviceStep]) -> list[AdviceStep]:
+    """Sort the steps by urgency. No step of a notice comes between a repair and its last resorts."""
+    ordered = sorted(steps, key=_urgency)
+    repair = next((index for index, step in enumerate(ordered) if step.action), len(ordered))
+    return ordered[:repair] + sorted(ordered[repair:], key=lambda step: step.repeats_notice)
 
 
 def _urgency(step: AdviceStep) -> int:

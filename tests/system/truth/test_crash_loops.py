@@ -8,6 +8,7 @@ import masterless
 from cluster.config import DEMO, LAN, Config
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.verdict import brief_verdict, verdict
+from cluster.observe.view.format import duration
 from cluster.protocol.node_problems import knows_of_alarm
 from tests.system.truth.drill.cluster import DrillCluster, Vantage
 from tests.system.truth.judges.advice_checks import advice_errors, printed_actions
@@ -98,3 +99,18 @@ def test_the_nodes_of_a_lab_count_no_restarts() -> None:
             cluster.wait_until_ready()
         status = masterless.inspect(cluster.address("n1"))
         assert not status.view.nodes["n1"].repeated_restarts
+
+
+@pytest.mark.long
+def test_earlier_restarts_give_the_uptime_and_yield_to_a_dead_node() -> None:
+    cluster = after_restarts("kill", DEMO)
+    cluster.simulation.run(40)
+    view = cluster.view_from(ALL)
+    uptime = duration(cluster.now - view.nodes["n2"].started_at)
+    for line in (verdict(view, cluster.now), brief_verdict(view, cluster.now, 66)):
+        assert f"has been up for {uptime}" in line.text
+    assert len(printed_actions(view, cluster.now)) == 1
+    cluster.do("kill", "n4")
+    cluster.simulation.run(5)
+    actions = printed_actions(cluster.view_from(ALL), cluster.now)
+    assert ["n4" in action for action in actions] == [True] * 3

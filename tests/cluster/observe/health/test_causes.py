@@ -138,6 +138,12 @@ def test_no_false_alarm(changes: Changes) -> None:
     assert reasons(five_nodes(changes), QUIET) == []
 
 
+@pytest.mark.parametrize("kind", ["udp-blocked", "tcp-blocked"])
+def test_a_blocked_protocol_is_followed_by_its_effect_on_clients(kind: PathProblemKind) -> None:
+    line = verdict(five_nodes({"n2": problems(kind, "n3")}), QUIET)
+    assert [span.finding.code for span in line.spans[:2]] == ["links-missing", "client-effect"]
+
+
 def test_udp_passes_only_in_a_direction_in_which_a_node_has_received_it() -> None:
     one_way = {"n1": problems("tcp-blocked", "n2")}
     (alarm,) = assess_health(five_nodes(one_way), QUIET).alarms

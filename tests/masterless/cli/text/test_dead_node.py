@@ -14,7 +14,9 @@ from cluster.observe.health.advice import advice_steps
 from cluster.observe.health.advice_step import AdviceStep, applicable_steps
 from cluster.observe.sources.own_clusters import OwnCluster, OwnNode, with_launcher
 from cluster.observe.state.nodes.node_states import node_state
+from cluster.values.snapshot import RecentOperations
 from tests.system.truth.drill.cluster import DrillCluster, Vantage
+from tests.system.truth.judges.advice_checks import printed_actions
 from tests.system.truth.runs.late_observer import Schedule
 
 ALL = Vantage("all")
@@ -166,6 +168,16 @@ def test_dead_node_has_one_printed_step_for_each_action(monkeypatch, capsys) -> 
     assert len(bullets) == 3
     assert bullets[:2] == steps[:-1]
     assert bullets[2].startswith(forget)
+
+
+@pytest.mark.slow
+def test_the_step_of_a_notice_does_not_divide_those_of_a_dead_node() -> None:
+    cluster = cluster_after("kill")
+    view = cluster.view_from(ALL)
+    slow = replace(view.nodes["n2"], recent=RecentOperations(median_commit_us=900_000))
+    view = replace(view, nodes=view.nodes | {"n2": slow})
+    for_n1 = ["n1" in action for action in printed_actions(view, cluster.now)]
+    assert for_n1[:4] == [True, True, True, False]
 
 
 @pytest.mark.slow

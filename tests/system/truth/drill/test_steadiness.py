@@ -185,6 +185,14 @@ def test_a_lossy_link_needs_lasting_evidence_of_a_cause(lossy, problem, is_named
     node = replace(lossy.view.nodes["n1"], path_problems=(problem,))
     report = assess_health(replace(lossy.view, nodes=lossy.view.nodes | {"n1": node}), lossy.now)
     assert report.entries[0].finding.subcode == (problem.kind if is_named else "node")
+    is_explained = is_named and problem.peer == "n4"
+    assert (UNSTABLE in {each.code for each in report.findings}) != is_explained
+
+
+@pytest.mark.slow
+def test_missed_probes_are_reported_as_past_events(lossy) -> None:
+    finding = assess_health(lossy.view, lossy.now).entries[0].finding
+    assert finding.cause.startswith("probes have timed out repeatedly, most recently ")
 
 
 @pytest.mark.slow

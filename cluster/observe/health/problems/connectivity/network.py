@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from functools import partial
 from itertools import chain
 from typing import Final, NamedTuple
 
@@ -226,6 +227,8 @@ def _small_mtu_alarm(paths: list[ReportedPathProblem]) -> Finding:
 
 
 _path_problem = family(check_network, "critical", explains=Symptom.REPLICA_COUNT)
+_blocked_protocol = partial(_path_problem, part="cause", explains_suspicions=True)
+"""The nodes report what they can serve despite these problems, so the verdict adds that effect."""
 
 RULES: Final = (
     _path_problem(
@@ -238,12 +241,12 @@ RULES: Final = (
         "links-missing/too-many-files",
         "A node has run out of file descriptors and can't connect to its peers.",
     ),
-    _path_problem(
+    _blocked_protocol(
         "links-missing/tcp-blocked",
         "TCP connections to a peer have failed for at least 3 s, although UDP packets from "
         "that peer arrive. If only one end reports this, UDP might be blocked in that direction too.",
     ),
-    _path_problem(
+    _blocked_protocol(
         "links-missing/udp-blocked",
         "UDP probes between two nodes get no response, although TCP works. The alarm "
         "takes 3 s, or 20 probe intervals on an unstable link.",

@@ -13,6 +13,7 @@ from typing import Final
 from cluster.config import SECOND
 from cluster.observe.health.advice_step import AdviceStep, Case, own_steps
 from cluster.observe.health.problems.connectivity.direct_links import silent_links
+from cluster.observe.health.problems.connectivity.network import check_network
 from cluster.observe.health.problems.nodes.slow_nodes import LOOPBACK_STEP, STALL_CAUSES
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import diagnosed_finding, info_finding, sorted_nodes
@@ -103,19 +104,22 @@ def check_repeated_restarts(assessment: Assessment) -> Iterator[Finding]:
         if series.is_crash_loop and not are_restarts_injected(assessment.view):
             impact = f"{name} keeps crashing"
             yield diagnosed_finding("crash-loop", impact, f"it has {count}", nodes=(name,))
-        else:
-            yield info_finding("unstable", f"{name} has {count}", subcode="restarts", nodes=[name])
+            continue
+        text = f"{name} has {count}"
+        if name in assessment.membership.observers:
+            uptime = duration(max(0, assessment.now - assessment.view.nodes[name].started_at))
+            text = f"{name} {count}, and has been up for {uptime}"
+        yield info_finding("unstable", text, subcode="restarts", nodes=[name])
 
 
 def crash_advice(case: Case) -> Iterator[AdviceStep]:
-    """Yield one step for all nodes that keep restarting. The advice for an absent node mentions its
-    log, so that node needs no further step unless it is in a crash loop.
+    """Yield one step for all nodes that keep restarting. Restarts that have ended get no step
+    during an alarm, whose own steps are more urgent.
     """
     names: list[NodeId] = []
     for finding in case.findings:
-        names += (
-            name for name in finding.nodes if finding.alarm or name not in case.assessment.down
-        )
+        if finding.alarm or not case.alarms:
+            names += finding.nodes
     if names:
         step = f"To find the cause of the crashes, read the logs of {joined(names, len(names))}"
         text = f"{step} and of the supervisor. Only `dmesg` shows a kill for lack of memory."
@@ -193,6 +197,12 @@ def _steps(view: ClusterView, kind: Kind, nodes: Sequence[NodeId]) -> list[str]:
     return [firewall, f"run {ping} on another host to find packet loss", f"check {cause}"]
 
 
+def _has_path_alarm(assessment: Assessment, nodes: Sequence[NodeId]) -> bool:
+    """Return whether an alarm about a link or a blocked protocol explains these nodes' missed probes."""
+    explained = (set(alarm.nodes).issuperset(nodes) for alarm in check_network(assessment))
+    return bool(silent_links(assessment)) or any(explained)
+
+
 def check_stability(assessment: Assessment) -> Iterator[Finding]:
     """Report an unstable node, link or network, unless an injected fault is the known cause."""
     if assessment.has_faulty_links:
@@ -205,14 +215,14 @@ def check_stability(assessment: Assessment) -> Iterator[Finding]:
             continue  # The process has exited since.
         if is_any_rejected and kind not in ("crashes", "pauses"):
             continue  # Probes time out because a node ignores those of a peer that it has forgotten.
-        if kind not in ("crashes", "pauses") and silent_links(assessment):
-            continue  # A link that drops every packet has its own alarm.
+        if kind not in ("crashes", "pauses") and _has_path_alarm(assessment, nodes):
+            continue
         impact = instability_text(kind, nodes)
         if kind in ("crashes", "pauses"):
             cause = f"the last time was {duration(max(0, assessment.now - period.last_at))} ago"
         else:
             age = duration(max(0, assessment.now - last_missed_probe_at(assessment.view, period)))
-            cause = f"probes keep timing out, most recently {age} ago"
+            cause = f"probes have timed out repeatedly, most recently {age} ago"
         finding = diagnosed_finding("contact-unstable", impact, cause, nodes=nodes, subcode=kind)
         yield finding.with_steps(_steps(assessment.view, kind, nodes))
 
