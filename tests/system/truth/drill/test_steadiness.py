@@ -192,7 +192,7 @@ def test_a_lossy_link_needs_lasting_evidence_of_a_cause(lossy, problem, is_named
 @pytest.mark.slow
 def test_missed_probes_are_reported_as_past_events(lossy) -> None:
     finding = assess_health(lossy.view, lossy.now).entries[0].finding
-    assert finding.cause.startswith("probes have timed out repeatedly, most recently ")
+    assert finding.cause.startswith("probes timed out, most recently ")
 
 
 @pytest.mark.slow

@@ -222,7 +222,7 @@ def check_stability(assessment: Assessment) -> Iterator[Finding]:
             cause = f"the last time was {duration(max(0, assessment.now - period.last_at))} ago"
         else:
             age = duration(max(0, assessment.now - last_missed_probe_at(assessment.view, period)))
-            cause = f"probes have timed out repeatedly, most recently {age} ago"
+            cause = f"probes timed out, most recently {age} ago"
         finding = diagnosed_finding("contact-unstable", impact, cause, nodes=nodes, subcode=kind)
         yield finding.with_steps(_steps(assessment.view, kind, nodes))
 
