@@ -562,7 +562,8 @@ class Membership:
         old = self.claims.get(claim.name)
         if old is not None:
             self.replaced.on_member_updated(claim, old)
-            if self._config.counts_restarts:
+            # A saved record doesn't show whether its process stopped cleanly after the save.
+            if self._config.counts_restarts and claim.name in self.seen_alive:
                 self.restarts.on_member_updated(claim, old, self._out.now)
             if claim.epoch > old.epoch and not old.has_stopped:
                 self.links = self.links.after_restart_of(claim.name, self._out.now)

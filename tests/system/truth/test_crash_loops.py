@@ -114,3 +114,18 @@ def test_earlier_restarts_give_the_uptime_and_yield_to_a_dead_node() -> None:
     cluster.simulation.run(5)
     actions = printed_actions(cluster.view_from(ALL), cluster.now)
     assert ["n4" in action for action in actions] == [True] * 3
+
+
+def test_a_clean_restart_of_every_node_is_no_crash() -> None:
+    cluster = DrillCluster(Schedule((), 3, config=LAN))
+    for verb in ("stop", "start"):
+        for name in ("n1", "n2", "n3"):
+            cluster.do(verb, name)
+            if verb == "stop":
+                cluster.record_stop(name)
+            cluster.simulation.run(3)
+    for _ in range(2):
+        cluster.do("restart", "n3")
+        cluster.simulation.run(4)
+    nodes = cluster.view_from(ALL).nodes.values()
+    assert not [series for node in nodes for series in node.repeated_restarts]
