@@ -24,6 +24,7 @@ from cluster.observe.health.statements import (
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.stability import has_unstable_link
+from cluster.observe.state.reachability import silent_peers
 from cluster.observe.state.sides import last_heal_at
 from cluster.observe.view.format import joined, with_verb
 from cluster.observe.view.model import ClusterView, NodeView
@@ -35,6 +36,8 @@ from cluster.values.snapshot import PathProblem
 _TCP_ERRORS: Final = {"timeout": "time out", "refused": "are refused", "closed": "are closed"}
 LASTING_PROBE_PERIODS: Final = 20
 """Number of probe intervals without any datagram from a peer that random loss doesn't explain."""
+LASTING_DIALS: Final = 12
+"""Number of consecutive failed connections that random loss doesn't explain."""
 LASTING_STALLS: Final = 6
 """Number of consecutive stalled connections that random loss doesn't explain."""
 
@@ -63,8 +66,10 @@ def _might_be_random_loss(assessment: Assessment, path: ReportedPathProblem) -> 
     view, problem = assessment.view, path.problem
     if not has_unstable_link(view, assessment.now, (path.node, problem.peer)):
         return False
+    if any(silent_peers(view, view.nodes[name]) for name in (path.node, problem.peer)):
+        return False  # A broken link causes those missed probes.
     if problem.kind == "tcp-blocked":
-        return problem.error in ("timeout", "closed")
+        return problem.error in ("timeout", "closed") and problem.failures < LASTING_DIALS
     if problem.kind == "mtu-too-small":  # It can stay for a minute after the last stall.
         return problem.failures < LASTING_STALLS
     period_us = timing_of(view.nodes[path.node]).probe_period_us
@@ -95,7 +100,7 @@ def blocked_ports(assessment: Assessment) -> list[ReportedPathProblem]:
         for node in assessment.live_nodes
         for problem in (node.availability.blocked_ports if node.availability else ())
         if not _is_due_to_fault_or_outage(assessment, node, problem)
-        and not has_unstable_link(assessment.view, assessment.now, (node.name, problem.peer))
+        and not _might_be_random_loss(assessment, ReportedPathProblem(node.name, problem))
     ]
 
 

@@ -11,6 +11,7 @@ from cluster.observe.health.findings import assess_health
 from cluster.protocol.messages import UpdateRequest
 from cluster.protocol.records.crdt import CounterAdd
 from cluster.values.availability import Availability
+from cluster.values.snapshot import PathProblem
 from tests.system.truth.data import key_per_partition
 from tests.system.truth.drill.cluster import PARTITIONS, Vantage
 from tests.system.truth.drill.promises.cluster import CutCluster
@@ -67,6 +68,19 @@ def test_link_that_drops_every_packet_is_an_alarm_until_it_is_repaired() -> None
     cluster.do("uncut")
     cluster.wait(1)
     assert alarm_names(cluster) == []
+
+
+@pytest.mark.parametrize(("is_healed", "failures"), [(False, 3), (True, 12)])
+def test_missed_probes_of_one_cut_hide_no_blocked_path(is_healed, failures) -> None:
+    cluster = idle_cluster("firewall n3 n1")
+    if is_healed:
+        cluster.do("uncut")
+    cluster.wait(5)
+    view = cluster.view_from(Vantage("all"))
+    problem = PathProblem("n2", "tcp-blocked", 20_000_000, failures, "timeout")
+    blocked = replace(view.nodes["n3"], path_problems=(problem,))
+    report = assess_health(replace(view, nodes={**view.nodes, "n3": blocked}), cluster.now)
+    assert report.find_alarm("tcp-blocked")
 
 
 def test_lossy_link_and_paused_peer_are_not_silent() -> None:
