@@ -147,8 +147,7 @@ def check_disks(assessment: Assessment) -> Iterator[Finding]:
     names = unhealthy_nodes_by_state(view, now).get("refusing", [])
     if names:
         text, short = _disk_texts(view, names)
-        disks = singular_or_plural(names, "its disk rejects", "their disks reject")
-        impact = f"{joined(names, len(names))} cannot store writes: {disks} them"
+        impact = f"{joined(names, len(names))} cannot store writes"
         if is_outage:
             effect = client_effect(assessment)
             several = f"the disks of {joined(names, len(names))} reject"
@@ -156,8 +155,9 @@ def check_disks(assessment: Assessment) -> Iterator[Finding]:
             impact = f"{effect.short}: {disks} writes"
             if effect.kind == "some-fail" and view.nodes[names[0]].disk_full:
                 text = short  # The nodes do store some writes.
+        cause = _rejection_cause(view, names)
         yield Finding(
-            code, impact, nodes=tuple(names), subcode="refusing", summary=text, short=short
+            code, impact, cause, tuple(names), subcode="refusing", summary=text, short=short
         )
     if others := [name for name in assessment.refusing if name not in names]:
         yield info_finding("disk-refuses-writes", *_disk_texts(view, others), nodes=others)
@@ -165,16 +165,19 @@ def check_disks(assessment: Assessment) -> Iterator[Finding]:
 
 def _disk_texts(view: ClusterView, names: list[NodeId]) -> tuple[str, str]:
     """Return the long and the short description of disks that reject writes."""
-    first = view.nodes[names[0]]
-    cause = first.disk_cause or first.refusal
-    reason = singular_or_plural(names, "its disk rejects writes", "their disks reject writes")
     short = f"{joined(names)} cannot store writes"
-    if first.disk_full:
-        reason = singular_or_plural(names, "its disk is full", "their disks are full")
+    if view.nodes[names[0]].disk_full:
         short = with_verb(names, "has a full disk", "have full disks")
-    elif 0 < len(cause) <= REASON_MAX:
-        reason += f": {cause}"
-    return f"{joined(names)} cannot store writes ({reason})", short
+    return f"{joined(names)} cannot store writes ({_rejection_cause(view, names)})", short
+
+
+def _rejection_cause(view: ClusterView, names: list[NodeId]) -> str:
+    first = view.nodes[names[0]]
+    if first.disk_full:
+        return singular_or_plural(names, "its disk is full", "their disks are full")
+    cause = singular_or_plural(names, "its disk rejects writes", "their disks reject writes")
+    error = first.disk_cause or first.refusal
+    return f"{cause}: {error}" if 0 < len(error) <= REASON_MAX else cause
 
 
 def describe_disk_failure(node: NodeView) -> str:
