@@ -61,7 +61,8 @@ class HistoryList:
             return
         row = list(rows.values())[position_of(key, list(rows))]
         if row.incident is not None:
-            end = row.ended or self._end_of_timeline()
+            end = row.incident.ended and max(row.ended, row.incident.ended)
+            end = end or self._end_of_timeline()
             at = end if scene.frozen and scene.now < end else 0  # The view must know all stages.
             self._pointer.follow_link(ScreenLink("recovery", at=at))
             stages = walked_stages(account_of(scene.view, scene.now, row.incident))
@@ -69,7 +70,7 @@ class HistoryList:
             stage = StageSelection(row.incident.began, first, row.incident)
             self._state.selection = replace(self._state.selection, stage=stage)
             self._state.show_notice(
-                f"The failure at {format_moment(scene, row.began)}. Esc returns."
+                f"The failure at {format_moment(scene, row.incident.began)}. Esc returns."
             )
         elif moment := self._moment_of(row):
             self._pointer.follow_link(ScreenLink("overview", at=moment))

@@ -39,10 +39,15 @@ def troubled_links(view: ClusterView, now: int) -> list[TroubledLink]:
             found += (one, other, "no response"), (other, one, "no response")
     if any(node.path_problems for node in view.nodes.values()):
         for kind, paths in reported_path_problems(assessment).items():
-            found += ((each.node, each.problem.peer, _PATH_PROBLEMS[kind]) for each in paths)
+            for each in paths:
+                source, target = each.node, each.problem.peer
+                if kind == "udp-blocked":  # The reporter is the node that receives nothing.
+                    source, target = target, source
+                found.append((source, target, _PATH_PROBLEMS[kind]))
     found += ((each.node, each.problem.peer, "port blocked") for each in blocked_ports(assessment))
+    explained = [{source, target} for source, target, _ in found]
     for period in instabilities(view, now):
-        if period.kind == "link":
+        if period.kind == "link" and set(period.nodes) not in explained:
             one, other = period.nodes
             found += (one, other, "unstable"), (other, one, "unstable")
     problems: dict[tuple[NodeId, NodeId], str] = {}

@@ -66,8 +66,12 @@ class NodeMemories:
                 shorter[name] = 0
             elif since > complete_since and not is_newcomer:
                 shorter[name] = since
+        partial_since = complete_since if shorter else 0
+        if shorter:
+            complete_since = max(shorter.values()) if all(shorter.values()) else 0
         return TroubleList(
             complete_since=complete_since,
+            partial_since=partial_since,
             shorter_memories=shorter,
             without_snapshots=sorted_nodes(without_snapshots),
         )

@@ -14,6 +14,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.analysis.incidents.model import Incident
 from cluster.config import SECOND
 from cluster.observe.health.order import rule_for
 from cluster.observe.health.statements import sorted_nodes
@@ -32,7 +33,7 @@ from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.format import capitalized, joined
 from cluster.observe.view.trouble import TroubleList, TroubleRow
-from cluster.observe.wording.incident_summary import fault_label, headline
+from cluster.observe.wording.incident_summary import fault_label, timeless_headline
 
 GAP_US: Final = 3 * SECOND
 """Microseconds between two problems that can still belong to one failure."""
@@ -75,7 +76,17 @@ def trouble_list(history: RecordedHistory) -> TroubleList:
     _add_alarms(failures, history)
     run_rows = _add_failed_requests(failures, history)
     rows = [*(_finished_row(each, history) for each in failures), *run_rows]
-    return replace(history.coverage, rows=tuple(sorted(rows, key=lambda row: row.began)))
+    return replace(
+        history.coverage,
+        rows=tuple(sorted(rows, key=lambda row: row.began)),
+        has_uncounted_requests=engine_info(history.view) is None and _has_absent_node(history),
+    )
+
+
+def _has_absent_node(history: RecordedHistory) -> bool:
+    if any(not each.ended and each.code == "member-away" for each in history.problems):
+        return True  # Its failure can be older than the history.
+    return any(each.subject and not each.sides for each in history.incidents)
 
 
 def _rows_of_events(history: RecordedHistory) -> list[TroubleRow]:
@@ -112,7 +123,7 @@ def _rows_of_events(history: RecordedHistory) -> list[TroubleRow]:
                 kind="incident",
                 began=account.began,
                 ended=account.ended,
-                text=headline(account, now, states),
+                text=timeless_headline(account, states),
                 short=f"{joined(account.subjects)} {label}"
                 if account.subjects
                 else capitalized(label),
@@ -257,6 +268,8 @@ def _finished_row(failure: _Failure, history: RecordedHistory) -> TroubleRow:
         row = replace(row, ended=0)
     elif row.ended and row.kind != "unstable":  # Its alarm waits for a relapse.
         row = replace(row, ended=failure.until)
+    if row.kind in ("unstable", "restart"):
+        row = replace(row, incident=_latest_incident(failure, history))
     if row.kind == "alarm":
         lead = _leading_alarm(alarms, history.end_us)
         row = replace(row, text=_alarm_text(lead), short=lead.short or lead.impact)
@@ -269,6 +282,18 @@ def _finished_row(failure: _Failure, history: RecordedHistory) -> TroubleRow:
     if worst is not None:
         row = replace(row, text=f"{row.text}. {_alarm_text(worst)}", short=row.short or row.text)
     return row
+
+
+def _latest_incident(failure: _Failure, history: RecordedHistory) -> Incident | None:
+    """Return the latest incident of a row's nodes that began during the row."""
+    row = failure.row
+    covered = (
+        each
+        for each in history.incidents
+        if row.began - GAP_US <= each.began <= (row.ended or history.end_us)
+        and not (row.nodes and set(row.nodes).isdisjoint(each.subjects))
+    )
+    return max(covered, key=lambda each: each.began, default=None)
 
 
 def _is_notable(alarm: Impact) -> bool:

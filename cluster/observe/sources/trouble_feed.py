@@ -15,13 +15,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.observer import CopyObserved, MessagesObserved
 from cluster.observe.fold.fold import KINDS
 from cluster.observe.recording.reader import Recording
 from cluster.observe.view.model import LAB
-from cluster.observe.view.trouble import READING, TroubleList
+from cluster.observe.view.trouble import READING, TroubleList, TroubleRow
 from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.sim.workers import WorkerDiedError, WorkerHandle, start_worker
@@ -107,7 +108,7 @@ class SourceWithTrouble:
         finally:
             await cancel_and_wait(analyzing)
         self._has_failed, self._steps, self._arrived = True, [], []
-        self._on_trouble(TroubleList(rows=tuple(row for row in self._trouble.rows if row.ended)))
+        self._on_trouble(TroubleList(rows=tuple(map(_abandoned_row, self._trouble.rows))))
 
     async def _analyze(self) -> None:
         await asyncio.sleep(STEP_S)  # The first frame comes first.
@@ -127,6 +128,13 @@ class SourceWithTrouble:
                     self._on_trouble(trouble)
         finally:
             await worker.end()
+
+
+def _abandoned_row(row: TroubleRow) -> TroubleRow:
+    """Return a row for a list that is no longer updated."""
+    if row.ended:
+        return row
+    return replace(row, ended=clock.now(), text=f"{row.text} (its real end is unknown)", short="")
 
 
 def has_own_cluster(recording: Recording) -> bool:

@@ -137,7 +137,7 @@ def detected_before_first_poll(view: ClusterView, incident: Incident) -> bool:
     # A snapshot shows only when a node was declared dead, which leaves the suspicion no duration.
     suspicion = incident.stage("suspected")
     is_unobserved = 0 < suspicion.began == suspicion.ended == incident.stage("dead").began
-    if engine_info(view) is None and is_unobserved:
+    if engine_info(view) is None and is_unobserved and not incident.is_announced:
         return True
     return down_since_first_poll(view, incident)
 

@@ -35,7 +35,7 @@ class TroubleRow(Struct, frozen=True, kw_only=True):
     began_earlier: bool = False
     """Whether `began` is only the time at which the trouble was first seen."""
     incident: Incident | None = None
-    """The incident that has the stages of the recovery."""
+    """The incident that has the stages of the recovery. It is the latest if the row covers several."""
 
 
 class TroubleList(Struct, frozen=True, kw_only=True):
@@ -44,15 +44,20 @@ class TroubleList(Struct, frozen=True, kw_only=True):
     rows: tuple[TroubleRow, ...] = ()
     """The rows in the order of their starts."""
     complete_since: int = 0
-    """The start of the period that the list covers, or 0 if it might have gaps."""
+    """The time from which no node's trouble is missing, or 0 if there is no such time."""
+    partial_since: int = 0
+    """The earlier time from which only the trouble of `shorter_memories` is missing, or 0."""
     shorter_memories: dict[NodeId, int] = {}
     """The nodes whose own trouble is known only from a later time, with that time. It is 0 for a
     node that couldn't be read.
     """
     without_snapshots: tuple[NodeId, ...] = ()
-    """The nodes that retain no snapshots, so that no alarm before `complete_since` is known."""
+    """The nodes that retain no snapshots, so that no alarm before `partial_since` or
+    `complete_since` is known."""
     is_external: bool = False
     """Whether the cluster is an external system, which retains no history."""
+    has_uncounted_requests: bool = False
+    """Whether a node was down, so that the rows don't count the requests that were sent to it."""
     is_reading: bool = False
     """Whether the past is still being analyzed, so that rows are missing."""
 

@@ -127,13 +127,27 @@ def fault_label(incident: Incident) -> str:
 
 def headline(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str:
     """Describe an incident in one line, which names its nodes, the fault and the outcome."""
-    outcome = summary(incident, now, states)
+    return f"{_fault_title(incident)}: {summary(incident, now, states)}"
+
+
+def timeless_headline(incident: Incident, states: NodeStates) -> str:
+    """Return a headline without a running time, for a row that has its own start and length."""
+    if incident.ended:
+        return headline(incident, incident.ended, states)
+    label = incident_state_label(incident, states)
+    is_cut_off = (incident.sides or incident.is_network_wide) and not incident.stage("back").began
+    if is_cut_off or label == STOPPED:
+        return _fault_title(incident)
+    return f"{_fault_title(incident)}: now {label}"
+
+
+def _fault_title(incident: Incident) -> str:
     if incident.is_network_wide:
         scope = "all" if incident.fault else "many"
-        return f"{capitalized(fault_label(incident))} between {scope} nodes: {outcome}"
+        return f"{capitalized(fault_label(incident))} between {scope} nodes"
     if incident.has_unknown_sides:
-        return f"Network split with unknown sides: {outcome}"
-    return f"{joined(incident.subjects)} {fault_label(incident)}: {outcome}"
+        return "Network split with unknown sides"
+    return f"{joined(incident.subjects)} {fault_label(incident)}"
 
 
 def stage_count_text_and_verb(stage: IncidentStage) -> tuple[str, str]:
@@ -260,7 +274,10 @@ def _open_summary(incident: Incident, now: int, states: NodeStates) -> str:
     if label == STOPPED:  # The label of the fault precedes this text.
         return f"down for {time_since_failure(incident, now)}"
     # No stage records when such a state began.
-    if label != incident_state_label(incident) or incident.began_earlier:
+    is_found_dead = (
+        label == "dead" and incident.stage("suspected").began == incident.stage("dead").began
+    )
+    if label != incident_state_label(incident) or incident.began_earlier or is_found_dead:
         return f"{label}, {time_since_failure(incident, now)} after the failure"
     return f"{label} for {duration(now - _state_start_us(incident))}"
 
@@ -295,5 +312,8 @@ def summary(incident: Incident, now: int, states: NodeStates = NO_STATES) -> str
         parts.append(f"returned after {time_since_failure(incident, incident.began + away)}")
         parts += hint_outcome_texts([incident])
         if recovery and not missing and incident.stage("one view").ended:
-            parts.append(f"recovered after {recovery_duration(incident, 'another')}")
+            if incident.lacks_witnesses:
+                parts.append(f"recovery took {recovery_duration(incident)}")
+            else:
+                parts.append(f"recovered after {recovery_duration(incident, 'another')}")
     return ", ".join(part for part in parts if part)

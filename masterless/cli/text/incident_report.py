@@ -265,7 +265,8 @@ def _section(
 
     shown = sorted(problems[:ROWS_MAX], key=lambda problem: min(each.began for each in problem))
     rows = [_impact_row(history, each) for each in shown + problems[ROWS_MAX:]]
-    if not history.coverage.without_snapshots or episode.began >= history.coverage.complete_since:
+    checked_since = history.coverage.partial_since or history.coverage.complete_since
+    if not history.coverage.without_snapshots or episode.began >= checked_since:
         yield from _table("Impact", ("Impact", "Start", "End", "Duration"), rows, ROWS_MAX)
     else:
         yield from ("", "### Impact", "", _UNKNOWN_IMPACT)

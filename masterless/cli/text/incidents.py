@@ -58,7 +58,7 @@ from cluster.observe.wording.incident_summary import (
 from cluster.observe.wording.layout import format_table, format_time
 from cluster.observe.wording.older_failures import absent_without_incident, older_failure_texts
 from cluster.observe.wording.stage_text import DeclaredTitles, describe_stage_blocker, stage_title
-from cluster.observe.wording.trouble_list import coverage_texts
+from cluster.observe.wording.trouble_list import UNCOUNTED_REQUESTS, coverage_texts
 from cluster.values.members import NodeId
 from masterless.cli.cluster_queries import FailureHistory, ViewAndTime
 from masterless.cli.text.incident_report import REPEATS_MIN, displayed_stages
@@ -195,9 +195,11 @@ class HistoryDocument(Struct, frozen=True):
 
     rows: list[RowDocument] = []
     complete_since: int = 0
+    partial_since: int = 0
     shorter_memories: dict[NodeId, int] = {}
     without_snapshots: tuple[NodeId, ...] = ()
     is_external: bool = False
+    has_uncounted_requests: bool = False
 
 
 class IncidentsDocument(Struct, frozen=True):
@@ -458,12 +460,13 @@ def incidents_text(
     if rows:
         header = ["from", "until", "failed at nodes", "trouble"]
         lines += [*format_table([header, *map(_row_cells, rows)]), ""]
-    if document.open and listed:
-        still_open = sum(incident.open for incident in listed)
-        lines.append(f"{still_open} of {counted(len(listed), 'incident')} still open.")
-    elif listed:
-        lines.append(f"{counted(len(listed), 'incident')} recorded, none still open.")
-    elif not rows:
+    are_open = [not row.ended for row in rows] or [each.open for each in listed]
+    noun = "incident" if all(row.kind == "incident" for row in rows) else "failure"
+    if any(are_open):
+        lines.append(f"{sum(are_open)} of {counted(len(are_open), noun)} still open.")
+    elif are_open:
+        lines.append(f"{counted(len(are_open), noun)} recorded, none still open.")
+    else:
         lines.append("No incidents recorded.")
     label = "Active alarm" if document.history_begins_at else "Alarm at the end of the recording"
     lines += [f"{label}: {impact}." for impact in dict.fromkeys(document.active_alarms)]
@@ -513,6 +516,8 @@ def missing_history_lines(document: IncidentsDocument) -> list[str]:
         lines.append(older_failure_texts(document.older_failures, history_us)[0])
     if document.history is not None:
         coverage = convert(replace(document.history, rows=[]), TroubleList, from_attributes=True)
+        if coverage.has_uncounted_requests:
+            lines.append(UNCOUNTED_REQUESTS)
         lines.append(f"{coverage_texts(coverage, _clock_time)[0]}.")
     listed = [each for each in document.incidents if each.part_of is None]
     if names := sorted_nodes({each.subject for each in listed if each.might_be_split}):

@@ -17,7 +17,7 @@ from cluster.observe.view.format import age, counted, duration, with_labels
 from cluster.observe.view.glyphs import SETS
 from cluster.observe.view.text_width import text_width
 from cluster.observe.view.trouble import TroubleList, TroubleRow
-from cluster.observe.wording.trouble_list import coverage_texts
+from cluster.observe.wording.trouble_list import UNCOUNTED_REQUESTS, coverage_texts
 from tui.draw.frame import Button, Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.draw.wrapping import fit_sentence, wrap
@@ -105,8 +105,14 @@ def _failures_cell(row: TroubleRow) -> StyledSpan:
 
 
 def _empty_text(trouble: TroubleList) -> str:
-    has_evidence = trouble.complete_since and not trouble.is_reading
+    if trouble.is_reading:
+        return "Reading past events…"
+    has_evidence = trouble.complete_since or trouble.partial_since
     return "No trouble is known in that time." if has_evidence else ""
+
+
+def _includes_recovery(row: TroubleRow) -> bool:
+    return row.kind == "incident" and bool(row.ended)
 
 
 # --- the panel ------------------------------------------------------------------------------------
@@ -121,6 +127,7 @@ def paint_history_panel(frame: Frame, scene: Scene, box: Box) -> None:
     coverage = coverage_texts(trouble, partial(format_moment, scene))
     room = box.width - _TITLE_WIDTH - _STATUS_MARGIN - len(subtitle) - 2
     has_gaps = trouble.shorter_memories or trouble.without_snapshots or not trouble.complete_since
+    has_recovery = any(map(_includes_recovery, rows.values()))
     inner = paint_panel(
         frame,
         box,
@@ -128,6 +135,7 @@ def paint_history_panel(frame: Frame, scene: Scene, box: Box) -> None:
         subtitle=subtitle,
         status=[first_fitting(coverage, room) or coverage[-1]],
         status_role="warn" if has_gaps or trouble.is_reading else "muted",
+        legend=[[("A node's failure includes the recovery", "muted")]] if has_recovery else [],
     )
     if scene.takes_keys:
         frame.text(box.x + 2, box.y, "H", "accent", bold=True)
@@ -185,6 +193,8 @@ def _fitted_text(scene: Scene, row: TroubleRow, width: int) -> str:
         text, short = with_labels(row.text, labels), with_labels(row.short, labels)
         clauses = fit_sentence(text, width)
         whole = [first_fitting([short], width), "" if clauses.endswith("…") else clauses]
+        if row.kind == "alarm" and whole[0] and text_width(text) > width:
+            return whole[0]  # The first clauses of an alarm lack its cause.
         if any(whole):
             return max(whole, key=text_width)
     return fit_sentence(with_labels(row.short or row.text, short_node_labels(scene)), width)
@@ -232,6 +242,8 @@ def _coverage_lines(scene: Scene, trouble: TroubleList, box: Box) -> list[Styled
         lines = wrap_styled(f"{text}.", box.width, "muted")
         if len(lines) <= box.height // 3:
             break
+    if trouble.has_uncounted_requests:
+        lines += wrap_styled(UNCOUNTED_REQUESTS, box.width, "muted")
     return [*lines, []]
 
 
@@ -254,11 +266,13 @@ def _entry_lines(
     scene: Scene, row: TroubleRow, width: int, *, is_selected: bool
 ) -> list[StyledText]:
     mark = SETS[scene.glyphs].here if is_selected else " "
+    start = format_moment(scene, row.began) + (" or earlier" if row.began_earlier else "")
     end = f" to {format_moment(scene, row.ended, today=row.began)}" if row.ended else ""
     role = "accent" if is_selected else "title"
-    heading: StyledText = [(f"{mark} {_start_text(scene, row)}{end}", role)]
+    heading: StyledText = [(f"{mark} {start}{end}", role)]
     details: list[StyledSpan] = [] if row.ended else [_end_cell(scene, row)]
-    details.append((_length_text(scene, row), "muted"))
+    scope = " including the recovery" if _includes_recovery(row) else ""
+    details.append((_length_text(scene, row) + scope, "muted"))
     if row.failed_requests is not None:
         failures = f"{counted(row.failed_requests, 'request')} failed at nodes"
         details.append((failures, "bad" if row.failed_requests else "muted"))

@@ -7,7 +7,7 @@
     Recovery                           Recovery
 
 Recovery gets the rows that its stages and the operator's step need, and History gets the rest, which
-can be none in a low window. The cards of a followed key replace the table of the nodes.
+can be none during a failure in a low window. The cards of a followed key replace the table of the nodes.
 """
 
 from __future__ import annotations
@@ -58,6 +58,8 @@ _BELOW_TABLE_ROWS: Final = 12
 _LOWER_ROWS: Final = 10
 """Rows from which History and Recovery get the whole width."""
 _HISTORY_ROWS_MIN: Final = 4
+_LATEST_ROW_HEIGHT: Final = 2
+"""Rows of a History that has only its top border and its latest row."""
 _HISTORY_BESIDE_ADVICE_ROWS: Final = 5
 _PICTURE_ROWS_MAX: Final = 24
 _TRAFFIC_ROWS_MIN: Final = 4
@@ -182,11 +184,15 @@ def _stack_in_one_frame(scene: Scene, main: _MainPanel, box: Box) -> list[Placed
     """Place the panels of a low window, each of whose top borders also closes the panel above."""
     lines = _step_lines(scene, box.width)
     is_roomy = box.height >= main.rows_min + _LOWER_ROWS
-    has_stages = is_roomy or bool(unresolved_incidents(scene.view, scene.now))
+    has_incident = bool(unresolved_incidents(scene.view, scene.now))
+    has_stages = is_roomy or has_incident
     rest, recovery = box.split_bottom(2 + has_stages + max(1, len(lines)))
     spare = rest.height - main.rows_min
     history_rows = max(_HISTORY_ROWS_MIN - 1, spare // 2)
-    top, history = rest.split_bottom(history_rows if history_rows <= spare else 0)
+    if history_rows > spare:
+        must_yield = has_incident or needs_operator(scene) or spare < 0
+        history_rows = 0 if must_yield else _LATEST_ROW_HEIGHT
+    top, history = rest.split_bottom(history_rows)
     panels: list[PlacedPanel] = [(partial(_paint_open, main.paint), top)]
     if history.height:
         panels.append((partial(_paint_joined, partial(_paint_open, paint_history_panel)), history))

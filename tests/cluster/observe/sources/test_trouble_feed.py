@@ -23,7 +23,7 @@ from cluster.observe.sources.trouble_feed import (
     report_recorded_trouble,
 )
 from cluster.observe.sources.trouble_worker import LiveTrouble
-from cluster.observe.view.trouble import TroubleList
+from cluster.observe.view.trouble import TroubleList, TroubleRow
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.sim.workers import WORKER_FACTORY, WorkerDiedError
 from tests.system.truth.drill.written_cluster import WrittenCluster
@@ -57,6 +57,24 @@ def test_live_trouble_continues_the_past(step_s) -> None:
     first, second = worker.handle_command(LiveSteps(steps)).rows
     assert past.began == first.began < opened_at < first.ended < second.began < second.ended
     assert second.failed_requests == len(cluster.failures) == 10
+
+
+@pytest.mark.long
+def test_restarts_take_no_row_from_a_dashboard_that_is_open() -> None:
+    cluster, worker = WrittenCluster(), LiveTrouble()
+    cluster.simulation.run(10)
+    cluster.fail_writes(10, "n1")
+    cluster.simulation.run(40)
+    worker.handle_command(PastFacts(cluster.failure_history().facts))
+    before = worker.handle_command(LiveSteps([Step([], cluster.now)]))
+    steps: list[Step] = []
+    for name in ("n1", "n2", "n3"):
+        known = len(cluster._facts)
+        cluster.do("restart", name)
+        cluster.simulation.run(15)
+        steps.append(Step(cluster._facts[known:], cluster.now))
+    after = worker.handle_command(LiveSteps(steps))
+    assert (after.rows[0], after.complete_since) == (*before.rows, before.complete_since)
 
 
 class StuckWorker:
@@ -97,6 +115,19 @@ async def test_the_present_waits_for_no_worker(failure, monkeypatch) -> None:
     await asyncio.sleep(5)
     assert (len(received) >= 100, lists, worker.has_ended) == (True, [TroubleList()], True)
     await cancel_and_wait(running)
+
+
+async def test_an_open_row_outlives_the_worker() -> None:
+    row = TroubleRow(kind="alarm", began=1, ended=0, text="n3 has a full disk")
+    worker, lists = StuckWorker(), list[TroubleList]()
+    WORKER_FACTORY.set(lambda *_: worker)
+    worker.dies.set()
+    source = SourceWithTrouble(None, lists.append, WrittenCluster().failure_history().facts)
+    source._trouble = TroubleList(rows=(row,))
+    await source._follow()
+    (kept,) = lists[-1].rows
+    assert kept.ended
+    assert kept.text.startswith(row.text)
 
 
 @pytest.mark.real

@@ -88,7 +88,7 @@ def test_unreachable_nodes_and_dropped_facts_are_reported() -> None:
     report = build_incidents_document(FailureHistory(facts, [n1], [n4], {n1: 1_200}), QUIET)
     assert (report.silent, report.forgotten) == ([n4], {n1: 1_200})
     assert report.history.shorter_memories[n4] == 0
-    assert "n4 could not be read" in incidents_text(report)[-1]
+    assert "n4 and n5 could not be read" in incidents_text(report)[-1]
 
 
 @pytest.mark.slow

@@ -94,11 +94,12 @@ def test_the_output_says_how_far_back_each_node_remembers() -> None:
     cluster.simulation.run(20)
     document = listing(cluster)[0]
     assert document.remembered_since["n2"] == pytest.approx(restarted_at, abs=SECOND / 10)
-    assert document.history.complete_since == pytest.approx(
+    assert document.history.complete_since == document.remembered_since["n2"]
+    assert document.history.partial_since == pytest.approx(
         restarted_at - 63 * SECOND, abs=9 * SECOND
     )
     assert document.history.shorter_memories == {"n2": document.remembered_since["n2"]}
-    assert ", but n2 remembers only since " in incidents.incidents_text(document)[-1]
+    assert "because n2 has lost its earlier events" in incidents.incidents_text(document)[-1]
 
 
 def test_the_report_counts_restarts_that_overlap() -> None:

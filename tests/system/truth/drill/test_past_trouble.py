@@ -10,9 +10,14 @@ from cluster.facts.node import HintStored
 from cluster.observe.health.findings import assess_health
 from cluster.observe.recording.trouble_rows import trouble_list
 from cluster.observe.view.trouble import TroubleList
-from cluster.observe.wording.trouble_list import coverage_texts
+from cluster.observe.wording.trouble_list import UNCOUNTED_REQUESTS, coverage_texts
 from cluster.runtime.http_api.http_client import HANGS
-from masterless.cli.text.incidents import build_incidents_document, history_of_running_nodes
+from masterless.cli.text.incident_report import incident_report
+from masterless.cli.text.incidents import (
+    build_incidents_document,
+    history_of_running_nodes,
+    incidents_text,
+)
 from tests.system.truth.drill.listing import Recorded, listing
 from tests.system.truth.drill.written_cluster import WrittenCluster
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
@@ -80,9 +85,9 @@ def test_writes_during_an_outage_do_not_shorten_the_history() -> None:
         cluster.simulation.run(0.5)
     assert sum(isinstance(each.payload, HintStored) for each in cluster._facts) > 4 * 70
     trouble = past_trouble(cluster)
-    assert trouble.complete_since == pytest.approx(cluster.now - 70 * SECOND, abs=2 * SECOND)
+    assert trouble.partial_since == pytest.approx(cluster.now - 70 * SECOND, abs=2 * SECOND)
     assert [row.nodes for row in trouble.rows] == [("n3",), ("n4",)]
-    assert trouble.shorter_memories == {"n4": 0}
+    assert (trouble.complete_since, trouble.shorter_memories) == (0, {"n4": 0})
 
 
 @pytest.mark.long
@@ -146,12 +151,17 @@ def test_the_active_alarms_are_those_of_status() -> None:
             "Complete since 1, because this system retains no history",
         ),
         (
-            TroubleList(complete_since=1, shorter_memories={"n1": 2, "n2": 0}),
-            "Complete since 1, but n1 remembers only since 2, and n2 could not be read",
+            TroubleList(complete_since=3, partial_since=1, shorter_memories={"n1": 2, "n2": 3}),
+            "Complete since 3. Earlier trouble can be missing, because n1 and n2 have lost their "
+            "earlier events",
+        ),
+        (
+            TroubleList(partial_since=1, shorter_memories={"n2": 0}),
+            "Partial since 1. Trouble can be missing, because n2 could not be read",
         ),
         (
             TroubleList(complete_since=1, without_snapshots=("n1",)),
-            "Complete since 1, but earlier alarms are unknown, because n1 retains no snapshots",
+            "Complete since 1. Earlier trouble can be missing, because n1 retains no snapshots",
         ),
     ],
 )
@@ -182,3 +192,36 @@ def test_a_crash_loop_is_one_row() -> None:
         (row,) = past_trouble(cluster).rows
         assert (row.kind, row.nodes, bool(row.ended)) == ("unstable", ("n3",), waited_s > 5)
     assert len(listing(cluster)[2]) == 1
+    assert row.incident.began == max(each.began for each in listing(cluster)[0].incidents)
+
+
+@pytest.mark.long
+def test_a_full_disk_and_a_stop_are_explained() -> None:
+    cluster = WrittenCluster(nodes=4)
+    cluster.simulation.run(10)
+    fill_disk(cluster, "n3")
+    history = history_of_running_nodes(cluster.failure_history(), cluster.now)
+    assert "no space" in trouble_list(history).rows[0].text
+    assert "no space" in "".join(incident_report(history, [])).partition("Observed cause")[2]
+    assert UNCOUNTED_REQUESTS not in incidents_text(listing(cluster)[0])
+
+    cluster.do("stop", "n4")
+    cluster.record_stop("n4")
+    cluster.play([10, ("start", "n4"), 70])
+    assert not past_trouble(cluster).rows[1].began_earlier
+    lines = incidents_text(listing(cluster)[0])
+    assert lines.count(UNCOUNTED_REQUESTS) == 1
+    assert "2 failures recorded, none still open." in lines
+
+    cluster.do("restart", "n2")
+    cluster.simulation.run(5)
+    assert ", recovery took at least " in past_trouble(cluster).rows[1].text
+
+
+def test_the_text_of_an_open_row_has_no_time_that_could_go_stale() -> None:
+    cluster = WrittenCluster()
+    cluster.play([5, ("kill", "n3"), 10])
+    (row,) = past_trouble(cluster).rows
+    assert row.text.startswith("n3 went silent: now dead")
+    cluster.simulation.run(3)
+    assert past_trouble(cluster).rows[0].text == row.text

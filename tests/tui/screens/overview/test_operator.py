@@ -4,20 +4,26 @@ from __future__ import annotations
 
 import re
 from functools import cache
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND, ArchitectureName
 from cluster.observe.details.troubled_links import troubled_links
+from cluster.observe.recording.reader import Recording
 from cluster.observe.view.trouble import TroubleList
-from cluster.observe.wording.trouble_list import coverage_texts
+from cluster.observe.wording.trouble_list import UNCOUNTED_REQUESTS, coverage_texts
 from cluster.values.members import NodeId
 from cluster.values.snapshot import DiskUsage, PathProblem
 from tests.tui.observed_cluster import NAMES, ObservedCluster
 from tests.tui.screens.overview.inspected import alarm_row, node_table, with_history
 from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster, cards
+from tui.draw.frame import Frame
 from tui.scene import Scene, format_clock
+from tui.screens.overview import operator_layout
+from tui.screens.overview.history_panel import RowKey, paint_history_sheet
 from tui.screens.registry import paint_screen
 
 pytestmark = pytest.mark.slow
@@ -56,6 +62,50 @@ def test_all_views_stay_and_only_a_small_history_yields_to_recovery() -> None:
     assert panels_of(healthy, LARGE) == panels_of(healthy, SMALL) == PANELS
     assert panels_of(failed, LARGE) == PANELS
     assert panels_of(failed, SMALL) == ("Ring", "Membership", "Messages", "Recovery")
+
+
+def test_the_step_of_a_notice_leaves_a_small_history_its_latest_row(monkeypatch) -> None:
+    healthy = moments()[0]
+    scene = with_history(healthy, alarm_row(healthy.now - 600 * SECOND, "n2 kept restarting"))
+    for rows in (2, 3):
+        monkeypatch.setattr(operator_layout, "_step_lines", lambda *_, rows=rows: rows * ["step"])
+        assert panels_of(scene, SMALL) == PANELS
+        assert "n2 kept restarting" in text_of(scene, SMALL)
+
+
+def test_small_history_keeps_the_cause_of_an_alarm() -> None:
+    healthy = moments()[0]
+    row = alarm_row(healthy.now - SECOND, "n3 cannot store writes (the disk is full)")
+    scene = with_history(healthy, replace(row, short="n3 has a full disk", failed_requests=0))
+    assert "full" in text_of(scene, SMALL)
+
+
+def test_history_says_what_its_figures_include() -> None:
+    scene = moments()[1]
+    assert "│ Reading " in text_of(replace(scene, trouble=TroubleList(is_reading=True)), LARGE)
+    row = replace(scene.trouble.rows[0], ended=scene.now)
+    scene = replace(scene, trouble=TroubleList(rows=(row,), has_uncounted_requests=True))
+    assert "includes the recovery" in text_of(scene, LARGE)
+    sheet = Frame(*LARGE)
+    paint_history_sheet(sheet, scene, RowKey(row.began))
+    assert "including the recovery" in "".join(sheet.lines())
+    assert "".join(sheet.lines()).count(UNCOUNTED_REQUESTS) == 1
+
+
+def test_blocked_udp_is_one_link_towards_the_node_that_receives_nothing(monkeypatch) -> None:
+    scene = with_nodes(
+        moments()[0], n2={"path_problems": (PathProblem(N1, "udp-blocked", 90 * SECOND, 9),)}
+    )
+    period = SimpleNamespace(kind="link", nodes=(N1, N2))
+    monkeypatch.setattr("cluster.observe.details.troubled_links.instabilities", lambda *_: [period])
+    assert troubled_links(scene.view, scene.now) == [(N1, N2, "no UDP", False)]
+
+
+def test_small_ring_of_redis_names_only_the_owners_of_its_slots() -> None:
+    with Recording(Path(__file__).parents[3] / "compat/90ce9053/redis.rec") as recording:
+        scene = Scene(recording.view_at(recording.end_us), recording.end_us, foreign=True)
+    ring = "".join(line[:32] for line in text_of(with_history(scene), SMALL).splitlines()[12:-2])
+    assert sorted(re.findall(r"r\d+", ring)) == ["r24701", "r24703", "r24705"]
 
 
 def test_narrow_table_omits_columns() -> None:

@@ -7,6 +7,7 @@ from typing import Final
 from cluster.observe.health.absences import down_or_unreachable
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.data.placement import PartitionLocation
+from cluster.observe.state.system import engine_info
 from cluster.observe.view.format import join_spaced
 from cluster.observe.view.glyphs import SETS
 from cluster.observe.view.names import ScreenName
@@ -46,6 +47,8 @@ _CAPTION_ROWS_MIN: Final = 18
 """Rows from which a picture has a row for its caption. In a lower one, the border has the caption."""
 _BORDER_COLUMNS: Final = 5
 DRAWING_MIN: Final = (16, 5)
+_NODES_AND_RANGES_ROWS_MIN: Final = 13
+"""Rows below which the ring of an external system names only the owners of its ranges."""
 """Columns and rows below which the panel shows only its title and status."""
 
 
@@ -107,6 +110,9 @@ def paint_cluster_diagram(
     )
     if badges is not None:
         diagram = diagram._replace(tag_width=min(_TAG_WIDTH_MAX, box.width // 3))
+    is_low = box.height < _NODES_AND_RANGES_ROWS_MIN
+    if is_low and diagram.ranges and len(diagram.sides) == 1 and engine_info(scene.view):
+        diagram = diagram._replace(sides=((),), links=(), arrows=())
     picture = drawing_box(scene, key_location, box)
     if picture != box:
         caption = first_fitting(diagram.captions, box.width) or fit(diagram.captions[-1], box.width)
