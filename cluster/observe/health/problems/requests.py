@@ -30,6 +30,7 @@ from cluster.observe.view.format import (
     with_verb,
 )
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.protocol.node_problems import is_disk_low
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.request_errors import RequestService
@@ -193,7 +194,11 @@ def disk_advice(case: Case) -> Iterator[AdviceStep]:
             text = f"{name}: {describe_disk_failure(node)}."
             if node.disk_full and (share := data_share_text(node)):
                 text += f" The {share}."
-            yield AdviceStep(text, action="repair-disk", nodes=[name])
+            shorter, usage = (), node.disk_usage
+            if node.disk_full and usage and is_disk_low(usage) and usage.is_mostly_other_files:
+                step = f"Remove the other files from {name}'s disk."
+                shorter = (text, f"{step} The {data_share_text(node)}.", step)
+            yield AdviceStep(text, shorter, action="repair-disk", nodes=[name])
         elif diagnosis == "disk-hung":
             parts = [
                 f"Check the disk of {name} (`dmesg`, `iostat -x`).",

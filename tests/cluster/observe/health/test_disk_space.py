@@ -79,6 +79,14 @@ def test_keys_are_deleted_only_if_they_fill_the_volume(data_bytes, has_other_fil
     assert ("keys" in second.text) != has_other_files
 
 
+def test_a_full_disk_has_a_step_without_the_path_for_narrow_screens() -> None:
+    error = "the disk is full: other files fill the volume of /var/lib/masterless/n2"
+    facts = snapshots(DiskUsage(5 * MB, 0, volume_bytes=210 * MB), error)
+    (step,) = advice_steps(fold(ClusterView(), facts), facts[-1].at)
+    assert "/var/lib/masterless/n2" in step.text
+    assert step.shorter[-1] == "Remove the other files from n2's disk."
+
+
 def test_the_notice_separates_free_space_from_reusable_space() -> None:
     facts = snapshots(DiskUsage(5 * MB, 0, reusable_bytes=45_000))
     status = Status(fold(ClusterView(), facts), facts[-1].at)
