@@ -341,6 +341,8 @@ def _period_cells(periods: Sequence[Impact], end_us: int, clock: Callable[[int],
 
 
 def _failure_text(incident: Incident) -> str:
+    if incident.is_announced:
+        return f"{incident.subject}: {fault_label(incident)} (it announced its shutdown)"
     if incident.fault:
         nodes = joined(incident.subjects) or "All nodes"
         return f"{nodes}: {fault_label(incident)} (an injected fault)"

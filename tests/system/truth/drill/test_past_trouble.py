@@ -5,11 +5,13 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.config import LAN, SECOND
 from cluster.facts.node import HintStored
 from cluster.observe.health.findings import assess_health
 from cluster.observe.recording.trouble_rows import trouble_list
 from cluster.observe.view.trouble import TroubleList
+from cluster.observe.wording.incident_summary import summary
 from cluster.observe.wording.trouble_list import UNCOUNTED_REQUESTS, coverage_texts
 from cluster.runtime.http_api.http_client import HANGS
 from masterless.cli.text.incident_report import incident_report
@@ -212,6 +214,8 @@ def test_a_full_disk_and_a_stop_are_explained() -> None:
     lines = incidents_text(listing(cluster)[0])
     assert lines.count(UNCOUNTED_REQUESTS) == 1
     assert "2 failures recorded, none still open." in lines
+    history = history_of_running_nodes(cluster.failure_history(), cluster.now)
+    assert "injected" not in "".join(incident_report(history, []))
 
     cluster.do("restart", "n2")
     cluster.simulation.run(5)
@@ -225,3 +229,10 @@ def test_the_text_of_an_open_row_has_no_time_that_could_go_stale() -> None:
     assert row.text.startswith("n3 went silent: now dead")
     cluster.simulation.run(3)
     assert past_trouble(cluster).rows[0].text == row.text
+
+
+def test_a_node_that_was_found_dead_is_timed_from_its_failure() -> None:
+    found_at = 81 * SECOND
+    stages = tuple(IncidentStage(name, found_at, found_at) for name in ("suspected", "dead"))
+    incident = Incident("n2", 1, SECOND, "", (*stages, IncidentStage("back")))
+    assert "1 min 25 s" in summary(incident, found_at + 5 * SECOND)
