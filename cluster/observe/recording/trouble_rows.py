@@ -46,6 +46,7 @@ _EFFECTS: Final = (
     "split",
 )
 """The codes of the alarms that can name other nodes than the failed one."""
+_OWN_FAULTS: Final = ("links-missing", "several-masters")
 _OUTAGES: Final = ("NETWORK SPLIT", "UNAVAILABLE", "NO QUORUM")
 
 
@@ -279,9 +280,12 @@ def _finished_row(failure: _Failure, history: RecordedHistory) -> TroubleRow:
     notable = [each for each in alarms if _is_notable(each) or (is_outlasted and not each.ended)]
     notable = [each for each in notable if not history.repeats_period(each)]
     worst = min(notable, key=lambda each: (bool(each.ended), each.rank), default=None)
-    if worst is not None:
-        row = replace(row, text=f"{row.text}. {_alarm_text(worst)}", short=row.short or row.text)
-    return row
+    if worst is None:
+        return row
+    # An unstable period can cover several faults, each of which names its own link or masters.
+    others = [e for e in notable if row.kind == "unstable" and e.code in _OWN_FAULTS and e != worst]
+    texts = dict.fromkeys(map(_alarm_text, (worst, *others)))
+    return replace(row, text=". ".join((row.text, *texts)), short=row.short or row.text)
 
 
 def _latest_incident(failure: _Failure, history: RecordedHistory) -> Incident | None:
@@ -304,8 +308,12 @@ def _is_notable(alarm: Impact) -> bool:
 
 def _leading_alarm(alarms: Sequence[Impact], end_us: int) -> Impact:
     """Return the worst of the alarms that lasted long, and prefer a cause to its effects."""
-    longest_us = max((each.ended or end_us) - each.began for each in alarms)
-    lasting = (each for each in alarms if 2 * ((each.ended or end_us) - each.began) >= longest_us)
+
+    def length_us(alarm: Impact) -> int:
+        return max(0, (alarm.ended or end_us) - alarm.began)  # The last check follows the end.
+
+    longest_us = max(map(length_us, alarms))
+    lasting = (each for each in alarms if 2 * length_us(each) >= longest_us)
     return min(lasting, key=lambda each: (each.code in SYMPTOMS and not each.cause, each.rank))
 
 

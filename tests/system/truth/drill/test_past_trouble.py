@@ -236,3 +236,28 @@ def test_a_node_that_was_found_dead_is_timed_from_its_failure() -> None:
     stages = tuple(IncidentStage(name, found_at, found_at) for name in ("suspected", "dead"))
     incident = Incident("n2", 1, SECOND, "", (*stages, IncidentStage("back")))
     assert "1 min 25 s" in summary(incident, found_at + 5 * SECOND)
+
+
+def test_an_alarm_that_begins_after_the_end_of_the_history_gets_a_row() -> None:
+    cluster = WrittenCluster()
+    cluster.simulation.run(10)
+    cluster.world.host("n3").disk.full = True
+    cluster.write(15, "n1")
+    history = history_of_running_nodes(cluster.failure_history(), cluster.now)
+    (alarm,) = history.problems
+    (row,) = trouble_list(replace(history, end_us=alarm.began - SECOND)).rows
+    assert row.nodes == ("n3",)
+
+
+@pytest.mark.long
+def test_each_broken_link_is_named_although_its_node_stays_unstable() -> None:
+    cluster = WrittenCluster(nodes=4)
+    cluster.simulation.run(10)
+    for peer in ("n3", "n2"):
+        cluster.world.network.cut(peer, "n1", both=False)
+        cluster.simulation.run(20)
+        cluster.world.network.heal()
+        cluster.simulation.run(6)
+    texts = " ".join(row.text for row in past_trouble(cluster).rows)
+    assert "n1 cannot reach n3" in texts
+    assert "n1 cannot reach n2" in texts
