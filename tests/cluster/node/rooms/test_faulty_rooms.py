@@ -340,12 +340,12 @@ def test_a_node_reports_the_rooms_whose_kind_it_lacks() -> None:
     open_room(show, "r")
     show.world.run(1)
     home = show.runner("r")
-    assert room_code(show, home) == RoomCode(kinds=("quiz", "scripted"))
+    assert room_code(show, home) == RoomCode(kinds=("quiz", "scripted"), awaited=())
     del BEHAVIOURS["scripted"]
     show.world.kill(home)
     show.world.start(home)
     show.world.run(5)
-    expected = RoomCode("", ("quiz",), ("scripted",), ("r",), 1)
+    expected = RoomCode("", ("quiz",), ("scripted",), ("r",), 1, awaited=())
     assert room_code(show, home) == expected
     assert show.world.told(PulseReported, home)[-1].room_code == expected
     assert [row.error for row in show.world.node(home).rooms.status_rows()] == ["unknown behaviour"]

@@ -233,7 +233,7 @@ def test_status_omits_columns_that_erlang_does_not_report() -> None:
     shown = scene()
     document = build_status(shown.view, shown.now)
     head, *lines = table_lines(document)
-    assert head.split() == ["node", "state", "uptime", "seen", "by", "details"]
+    assert head.split() == ["node", "state", "address", "uptime", "seen", "by", "details"]
     assert lines[0].endswith("longest mailbox 3,104 at Quiz.Router, run queue 2, processes 1,204")
     assert document.nodes[0].keys is None
     assert document.nodes[0].says["Elixir"] == "1.14.0"

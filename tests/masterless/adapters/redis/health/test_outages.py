@@ -465,5 +465,5 @@ async def test_slow_master_is_not_healthy_but_changes_no_exit_status() -> None:
     seen = await outages.slow_master.last()
     seen.expect("node-silent/member-slow", "r7802")
     assert seen.status.verified
-    assert cluster_state(seen.view, seen.poll.at) == "DEGRADED"
+    assert cluster_state(seen.view, seen.poll.at) == "NOTICE"
     assert predict_outage(seen.view, seen.poll.at, ["r7804"]).outcome == "safe"
