@@ -15,6 +15,7 @@ from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment, Side
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK
 from cluster.observe.state.reachability import cut_peers
+from cluster.observe.state.system import is_inspected
 from cluster.observe.view.format import counted, joined
 from cluster.protocol.store.ring import partition_of
 from cluster.values.members import NodeId
@@ -44,6 +45,10 @@ def check_room_paths(assessment: Assessment) -> Iterator[Finding]:
         rooms = counted(blocked, "room without `merge`", "rooms without `merge`")
         text = f"{rooms} cannot store changes on a majority of replicas"
         yield info_finding("rooms-cut-off", text, "Some room calls fail", subcode="replicas")
+    elif unread and is_inspected(view) and (assessment.down or not assessment.is_calm):
+        # Beside a failure, a room's majority can need such a node, whose disk might be full.
+        text = f"Whether room calls work depends on {joined(unread, SHORT_NAMES_MAX)} (not read)"
+        yield info_finding("rooms-cut-off", text, subcode="unread", nodes=unread)
 
 
 def _count_rooms_without_majority(
@@ -79,6 +84,7 @@ RULES: Final = (
             "link": "A call goes directly to its room's node, so it fails if that link is broken.",
             "replicas": "Most replicas of a room without `merge` are absent, unreachable, "
             "incomplete or on a failed disk.",
+            "unread": "During a failure, some rooms can depend on a member that wasn't read.",
         },
         explains=Symptom.ROOMS_WELL,
         tone="warn",

@@ -13,22 +13,26 @@ from collections.abc import Collection, Sequence
 
 from cluster.observe.state.nodes.service import accepts_requests
 from cluster.observe.view.model import NodeView
-from cluster.values.members import LEFT, NodeId, natural_sort_key
+from cluster.values.members import ALIVE, LEFT, NodeId, natural_sort_key
 
 
 def absent_keepers(live: Sequence[NodeView]) -> tuple[NodeId, ...]:
     """Return the absent members that might have the only copies of keys."""
     running = {node.name for node in live}
-    waiting = (node for node in live if not _awaits_only_running_keepers(node, running))
+    waiting = (n for n in live if n.awaited_members and not _awaits_only_running_keepers(n, live))
     awaited = {name for node in waiting for name in node.awaited_members} - running
     if not awaited or _have_every_write(live, awaited):
         return ()
     return tuple(sorted(awaited, key=natural_sort_key))
 
 
-def _awaits_only_running_keepers(node: NodeView, running: set[NodeId]) -> bool:
+def _awaits_only_running_keepers(node: NodeView, live: Sequence[NodeView]) -> bool:
     """Return whether a node awaits members only because it is cut off from a running one."""
     keepers = node.availability.stopped_keepers if node.availability else ()
+    running = {peer.name for peer in live}
+    for peer in live:
+        if peer.availability is not None and not peer.awaited_members:  # It has heard from them.
+            running.update(name for name, each in peer.beliefs.items() if each.state is ALIVE)
     return bool(keepers) and running.issuperset(keepers) and not node.rejoin_wait
 
 
