@@ -86,7 +86,7 @@ def test_recovery_without_a_witness_is_a_lower_bound() -> None:
     partial = listed(observer).incidents[0]
     assert partial.ended <= whole.ended
     assert "at least" not in whole.summary
-    assert "recovered after at least" in partial.summary
+    assert "recovery took at least" in partial.summary
 
 
 def master_of(observer: LateObserver) -> str:
