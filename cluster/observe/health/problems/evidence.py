@@ -210,10 +210,10 @@ def healthy_service_finding(
     view: ClusterView, membership: MemberViews, evidence: Evidence
 ) -> Finding:
     """Return the statement that a verified cluster serves its clients, and which nodes can fail."""
-    running = {*evidence.members}.intersection(membership.observers)
-    running.difference_update(evidence.standby, outdated_replicas(view))
-    count = len(running) if view.sample is None else view.sample.nodes
-    if not evidence.service:
+    running = {*evidence.members}.intersection(membership.observers).difference(evidence.standby)
+    current = running.difference(outdated_replicas(view))
+    count = len(current or running) if view.sample is None else view.sample.nodes
+    if not evidence.service or not current:
         text = f"{counted(count, 'node is', 'nodes are')} running"
         engine = engine_info(view)
         # Without suspicion, a member list is the list of a node's connections. With it, a member

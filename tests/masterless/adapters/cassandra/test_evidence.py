@@ -16,6 +16,7 @@ from masterless.adapters.cassandra.state import REMINDER_US
 from masterless.cli.text.status_report import predict_outage
 from tests.masterless.adapters.cassandra.recorded import THREAD_POOLS
 from tests.masterless.adapters.cassandra.scenarios import (
+    HINTS,
     INBOUND,
     LOCAL,
     N1,
@@ -37,6 +38,19 @@ async def test_a_node_with_pending_hints_is_behind(session: Session) -> None:
     await start(session, "hints-paused").look(5)
     behind = replicas_in_state(session.observations[-1].poll.evidence, "behind")
     assert [each.node for each in behind] == [N7]
+
+
+async def test_no_service_is_promised_while_every_node_has_missed_writes(session: Session) -> None:
+    cluster = start(session, "healthy")
+    pending = {"files": 1, "oldest": ago(cluster, 0), "status": "UP"}
+    port = cluster.nodes[N1][LOCAL][0]["broadcast_port"]
+    for name, tables in cluster.nodes.items():
+        peers = cluster.nodes.keys() - {name}
+        tables[HINTS] = [pending | {"address": peer, "port": port} for peer in sorted(peers)]
+    await cluster.look(5)
+    notices = {each.word: each for each in session.observations[-1].status.notices}
+    assert len(notices["replica-recovering"].nodes) == len(cluster.nodes)
+    assert notices["nodes-serve"].subcode == "no-service"
 
 
 async def test_simple_strategy_needs_its_whole_quorum_in_one_data_centre(session: Session) -> None:
