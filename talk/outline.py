@@ -15,7 +15,7 @@ from tui.actions.model import LessonCommand, Offer
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, fit, paint_badge
 from tui.scene import Scene
-from tui.screens.sheets.sheet import centered_box
+from tui.sheets.sheet import centered_box
 
 PART_TARGET: Final = "part/"
 """Prefix of the click target of a part, which is followed by the part's index."""

@@ -15,8 +15,8 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.observe.view.text_width import text_width
 from cluster.observe.wording.layout import wrap_lines
+from cluster.util.text_width import text_width
 from talk.deck.model import Block, Deck, Diagram, Say, Slide
 from talk.deck.titles import with_heading_as_title
 from talk.pictures.bars import parse_bars, parse_figures

@@ -33,7 +33,7 @@ SHARED_SCENARIOS = (
             f"tests/cluster/observe/{name}"
             for name in ("details", "health", "state", "stories", "wording", "test_")
         ),
-        "tests/tui/screens/chrome/test_chrome.py",
+        "tests/tui/chrome/test_chrome.py",
     ),
     ("tests/masterless/adapters/redis/",),
     ("tests/masterless/adapters/etcd/",),

@@ -1,6 +1,6 @@
 """Facts: the events that a cluster reports to dashboards, tests and recordings.
 
-`node` has the facts of a node, and `observer` has those of an observer.
+`node` has the facts of a node, and `observer` has those of an observer. `pack` stores facts compactly.
 
 A fact describes something that has happened. Its `envelope`, `Fact`, records the reporting node, the
 time, the causes and how the event was observed. Each boot of a node numbers its facts

@@ -13,5 +13,6 @@ Each item imports only the items below it. pyproject.toml has the exact order.
   advice, and the message sequences of the trace.
 - `wording`: sentences about events, incidents and findings.
 - `state`: the state of nodes and partitions, derived from a view.
-- `view`: the immutable `ClusterView`, and its formatting.
+- `view` and `rings`: the immutable `ClusterView` with its formatting, and the hash functions and
+  ranges of external systems' rings.
 """

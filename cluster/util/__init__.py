@@ -1,1 +1,1 @@
-"""Limits, errors and decoding for input, and the safe replacement of output files."""
+"""Helpers that know nothing about a cluster: input limits, files, text widths, quoting and caches."""

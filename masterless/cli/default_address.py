@@ -8,8 +8,8 @@ from collections.abc import Callable, Collection, Generator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
-from cluster.observe.view.shell_words import command_with_operands
 from cluster.util.errors import ExitStatus
+from cluster.util.shell_words import command_with_operands
 from masterless.cli.argument_types import parse_node_address
 from masterless.cli.errors import EXIT_USAGE, CommandError, OptionError
 from masterless.cli.http_requests import RETRY_TIMEOUT_S, send_request

@@ -12,7 +12,7 @@ import shlex
 from collections.abc import Callable
 from typing import Final
 
-from cluster.observe.view.shell_words import shell_command
+from cluster.util.shell_words import shell_command
 from masterless.cli.argument_types import address
 from masterless.cli.default_address import describe_cluster
 from masterless.cli.errors import CommandError

@@ -27,7 +27,7 @@ from masterless.cli.parser import CommandHandler, Parser
 from tui.terminal import is_ansi_terminal
 
 if TYPE_CHECKING:
-    from cluster.observe.view.glyphs import GlyphSet
+    from cluster.util.glyphs import GlyphSet
     from masterless.cli.plain_log import LogFile
     from tui.draw.themes import AppearanceOptions
     from tui.web.dashboard_page import DashboardPage

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.observe.view.format import counted
-from cluster.observe.view.text_width import clip
 from cluster.observe.wording.layout import wrap_lines
+from cluster.util.text_width import clip
 from tui.terminal import replace_control_chars
 
 _HOME: Final = "\x1b[H"

@@ -55,12 +55,12 @@ from tui.app import attach_simulation, sim_dashboard_options
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.feed import FactSink, FactSource
 from tui.dashboard.heap import configure_gc
-from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.themes import AppearanceOptions
 from tui.explain.followed import followed_copies
 from tui.explain.rerun import action_texts
+from tui.pictures.cluster.diagram import ClusterDiagram
 from tui.scene import Scene, can_walk
-from tui.screens.compare.rerun import TITLE as RERUN_TITLE
+from tui.sheets.rerun import TITLE as RERUN_TITLE
 
 if TYPE_CHECKING:
     from talk.learn.menu import LessonMenu

@@ -25,8 +25,8 @@ from tui.dashboard.demo.remarks import countdown_texts
 from tui.explain.followed import followed_copies
 from tui.explain.forecast import upcoming_events
 from tui.explain.pictured_story import pictured_story
+from tui.panels.stages.walk_panel import stop_title
 from tui.scene import Scene, WalkStop
-from tui.screens.recovery.walk_panel import stop_title
 
 CAPTION: Final = "masterless · a live, simulated database"
 TITLE: Final = "Can you make it lose data?"

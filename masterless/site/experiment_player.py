@@ -21,7 +21,6 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND, TimeUs
 from cluster.experiments.compare.cart_story import CartStory
 from cluster.observe.details.key_copies import NO_COPIES, KeyCopies
-from cluster.observe.stories.story_selection import EMPTY_SELECTION, update_saved_traces
 from cluster.sim.interactive.link_tours import Leg, Tour
 from cluster.sim.interactive.session import WatchSession
 from masterless.site.content import (
@@ -47,10 +46,11 @@ from tui.dashboard.demo.outcomes import Outcome, first_happened
 from tui.dashboard.demo.progress import Run
 from tui.dashboard.demo.situation import Situation, needed_repairs
 from tui.dashboard.selection import open_screen
-from tui.draw.cluster_diagram import ClusterDiagram
 from tui.explain.followed import followed_copies
+from tui.panels.ring.summary import NAMED_PARTITIONS_MAX
+from tui.pictures.cluster.diagram import ClusterDiagram
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture.summary import NAMED_PARTITIONS_MAX
+from tui.story_selection import EMPTY_SELECTION, update_saved_traces
 
 COMPARISON_FILE: Final = Path("/app/comparison.msgpack")
 """The results of the last experiment, which the build has simulated."""

@@ -18,16 +18,16 @@ from masterless.site.pictures.diagram import HEADING_COLUMNS, diagram_to_svg
 from masterless.site.pictures.svg import Markup
 from tui.actions.model import Offer
 from tui.dashboard.app import MasterlessApp
-from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.frame import Frame
-from tui.draw.node_box import NodeBox
 from tui.draw.panel import first_fitting
 from tui.explain.fault_labels import combine_labels, host_fault_labels
 from tui.explain.followed import followed_copies
 from tui.keymap import PROGRAM
+from tui.panels.ring.client import client_box
+from tui.panels.ring.description import describe_cluster
+from tui.pictures.cluster.diagram import ClusterDiagram
+from tui.pictures.node_box import NodeBox
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture.client import client_box
-from tui.screens.panels.cluster_picture.description import describe_cluster
 
 NEEDS_A_TERMINAL: Final[dict[Action, str]] = {
     "save": f"Saving a recording needs the terminal version ({PROGRAM} sim). Use Share here.",

@@ -33,7 +33,7 @@ LAZY_MODULES: Final = (
     "masterless.site.tutorial",
     "cluster.experiments.compare.simulated",
     "cluster.experiments.compare.rerun_simulation",
-    "tui.screens.sheets.term_sheet",
+    "tui.sheets.term_sheet",
     "cluster.observe.sources.simulated_keys",
     "textual._styles_cache",
     "textual.widgets._toast",
@@ -85,7 +85,7 @@ def main() -> None:
 def _import_everything() -> None:
     from masterless.site.tutorial import load_lessons
     from talk.pictures.code import highlight_syntax
-    from tui.screens.registry import PAINTERS
+    from tui.tabs.registry import PAINTERS
 
     for name in ("masterless.site.browser", *PAINTERS.values(), *LAZY_MODULES):
         import_module(name)

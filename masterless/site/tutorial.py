@@ -58,9 +58,9 @@ from talk.pictures.animations import BroadcastTraces
 from talk.pictures.lesson_focus import focus_of, focus_scene, lesson_verdict
 from tui.actions.model import Offer, OfferGroup
 from tui.dashboard.selection import open_screen
-from tui.draw.cluster_diagram import ClusterDiagram
 from tui.draw.frame import StyledText
 from tui.draw.themes import AppearanceOptions
+from tui.pictures.cluster.diagram import ClusterDiagram
 from tui.scene import Scene
 
 _GUIDED_PLACES: Final[dict[OfferGroup, Place]] = {

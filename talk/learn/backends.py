@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from cluster.config import MS, ProfileName
 from cluster.observe.sources.simulated_keys import with_result
 from cluster.observe.view.key_operation import KeyOperation, describe_operation
-from cluster.observe.view.stepping import Steppable
 from cluster.sim.interactive.commands import UserAction
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import InteractiveSim
@@ -28,6 +27,7 @@ from talk.stage.backends.backend import (
     TalkBackend,
 )
 from talk.stage.backends.simulated import CATCH_UP_MAX_US, SimulatedBackend
+from tui.step_mode import Steppable
 
 _POLL_S: Final = 0.02
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import Final, NamedTuple
 
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from cluster.values.members import NodeId
 from talk.learn.card_text import (
     Paragraph,

@@ -18,8 +18,8 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
+from tui.panels.ownership.score_bars import paint_score_bars
 from tui.scene import Scene, node_colour_index
-from tui.screens.panels.score_bars import paint_score_bars
 
 WIDE_PANELS: Final = ("modulo", "scores", "ranking", "moves")
 """The panels that replace the cluster picture. `ranking` is `scores` with the winners marked."""

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.observe.view.names import TAB_DIGITS, Action
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from talk.learn.card import paint_popup_border, paste_popup
 from talk.learn.lesson import Lesson
 from talk.learn.progress import CompletedLessons
@@ -18,7 +18,7 @@ from tui.draw.panel import Box, fit, paint_badge
 from tui.draw.wrapping import wrap
 from tui.keymap import PROGRAM
 from tui.scene import Scene
-from tui.screens.sheets.sheet import centered_box
+from tui.sheets.sheet import centered_box
 
 INTRODUCTION: Final = (
     "In each lesson you predict what will happen, break a cluster, and see if you were right."

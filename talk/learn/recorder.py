@@ -5,9 +5,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from cluster.config import MS, SECOND
-from cluster.observe.stories.story_selection import EMPTY_SELECTION, update_saved_traces
 from cluster.observe.view.names import TAB_DIGITS
-from cluster.observe.view.stepping import StepModeView
 from talk.deck.model import Diagram
 from talk.learn.backends import LessonBackend
 from talk.learn.check import run_lesson
@@ -29,6 +27,8 @@ from tui.draw.panel import Box
 from tui.draw.svg import svg_element, text_runs
 from tui.draw.themes import Theme
 from tui.scene import Scene
+from tui.step_mode import StepModeView
+from tui.story_selection import EMPTY_SELECTION, update_saved_traces
 
 FRAME_US: Final = 500 * MS
 READING_US: Final = 3 * SECOND

@@ -29,26 +29,26 @@ from talk.pictures.lesson_focus import Focus, focus_of, focus_scene, lesson_verd
 from talk.pictures.overlay import BROADCAST_PLAYBACK_US, PAUSE_US
 from talk.pictures.slide import DiagramData, render_diagram
 from tui.actions.model import OFFER_TARGET, Offer
+from tui.chrome.footer import format_key_label
+from tui.chrome.layout import body_box
+from tui.chrome.painter import paint_tab_row, paint_timeline_and_footer
+from tui.chrome.tabs import BAR
+from tui.chrome.verdict_bar import ROW as VERDICT_ROW
+from tui.chrome.verdict_bar import paint_health_summary
 from tui.draw.frame import Button, CellStyle, Frame, intern_style
 from tui.draw.panel import Box, fit, paint_panel
 from tui.draw.wrapping import fit_sentence, wrap
 from tui.explain.ring_state import highlighted_location
+from tui.panels.cards.columns import width_for_all_nodes
+from tui.panels.events.panel import paint_events_panel
+from tui.panels.members.matrix_tiles import paint_matrix_panel
+from tui.panels.ring.band_panel import paint_band_panel
+from tui.panels.ring.key_lookup import paint_lookup_panel
+from tui.panels.stages.recovery_panel import paint_recovery_panel
+from tui.panels.step_mode.screen import paint_banner, paint_compact_layout
+from tui.panels.step_mode.sequence import paint_sequence
 from tui.scene import Scene
-from tui.screens.chrome.footer import format_key_label
-from tui.screens.chrome.layout import body_box
-from tui.screens.chrome.painter import paint_tab_row, paint_timeline_and_footer
-from tui.screens.chrome.tabs import BAR
-from tui.screens.chrome.verdict_bar import ROW as VERDICT_ROW
-from tui.screens.chrome.verdict_bar import paint_health_summary
-from tui.screens.events.screen import paint_events_panel
-from tui.screens.overview.columns import width_for_all_nodes
-from tui.screens.panels.matrix_tiles import paint_matrix_panel
-from tui.screens.recovery.panel import paint_recovery_panel
-from tui.screens.ring.band_panel import paint_band_panel
-from tui.screens.ring.key_lookup import paint_lookup_panel
-from tui.screens.sheets.sheet import centered_box
-from tui.screens.stepping.screen import paint_banner, paint_compact_layout
-from tui.screens.stepping.sequence import paint_sequence
+from tui.sheets.sheet import centered_box
 
 PREDICT_FIRST: Final = "The status is hidden while you predict."
 OVERLAY_LOOP_US: Final = BROADCAST_PLAYBACK_US + 2 * PAUSE_US

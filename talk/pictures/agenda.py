@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.observe.view.glyphs import SETS
-from cluster.observe.view.text_width import text_width
+from cluster.util.glyphs import SETS
+from cluster.util.text_width import text_width
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit
-from tui.scene import Scene
-from tui.screens.large.tiles import paint_centred, paint_tile, supports_half_blocks
+from tui.draw.tiles import paint_centred, paint_tile
+from tui.scene import Scene, supports_half_blocks
 
 
 def paint_agenda(

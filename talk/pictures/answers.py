@@ -13,8 +13,8 @@ from cluster.observe.view.format import counted
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting
+from tui.draw.tiles import paint_centred, paint_legend
 from tui.scene import Scene
-from tui.screens.large.tiles import paint_centred, paint_legend
 
 NO_WORKLOAD: Final = "no player has answered yet"
 

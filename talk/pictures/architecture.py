@@ -11,27 +11,21 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from cluster.config import RingConfig
-from cluster.observe.view.glyphs import SETS
 from cluster.protocol.store.ring import build_ring
+from cluster.util.glyphs import SETS
 from cluster.values.members import NodeId
 from talk.pictures.bars import PICTURE_MIN
 from talk.pictures.schematics import final_design
 from talk.pictures.schematics.node_row import Content, NodeRow, paint_node_row
 from talk.pictures.schematics.partial_view import paint_partial_view
-from tui.draw.cluster_diagram import Arrow, ClusterDiagram
-from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import Frame
-from tui.draw.node_box import NodeBox
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc, ReplicaMark, RingSegment
-from tui.scene import Scene
-from tui.screens.large.tiles import (
-    MASTER_FILL,
-    paint_centred,
-    paint_outline,
-    paint_tile,
-    supports_half_blocks,
-)
+from tui.draw.tiles import MASTER_FILL, paint_centred, paint_outline, paint_tile
+from tui.pictures.cluster.diagram import Arrow, ClusterDiagram
+from tui.pictures.cluster.painter import draw_cluster
+from tui.pictures.node_box import NodeBox
+from tui.pictures.ring.band import Arc, ReplicaMark, RingSegment
+from tui.scene import Scene, supports_half_blocks
 
 DiagramCaption = str
 STRIP: Final = {

@@ -11,12 +11,12 @@ from cluster.observe.health.order import rule_for
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.stories.story import CausalTrace
-from cluster.observe.stories.story_selection import EMPTY_SELECTION
 from cluster.observe.view.format import StatusLine
 from cluster.values.key_names import is_about_key
 from talk.deck.model import Diagram
 from tui.explain.followed import retained_traces
 from tui.scene import Scene
+from tui.story_selection import EMPTY_SELECTION
 
 _PANELS_OF_VIEWS: Final = {
     "ring": "lookup",

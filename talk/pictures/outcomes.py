@@ -9,8 +9,8 @@ from talk.deck.grammar.live_block import OUTCOME_VALUE
 from tui.draw.big_font import HEIGHT, render_large_text
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
-from tui.scene import Scene
-from tui.screens.large.tiles import paint_centred, paint_outline, paint_tile, supports_half_blocks
+from tui.draw.tiles import paint_centred, paint_outline, paint_tile
+from tui.scene import Scene, supports_half_blocks
 
 HEADER_ROWS: Final = 3
 LARGE_FIGURE_WIDTH: Final = 26

@@ -10,11 +10,12 @@ from cluster.observe.details.incident_stages import incident_stages
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.stories.story_playback import earlier_period_label
 from cluster.observe.stories.story_text import trace_title
-from cluster.observe.view.glyphs import SETS
+from cluster.util.glyphs import SETS
 from talk.pictures.answers import paint_workload_totals
 from talk.pictures.views.clients import paint_client_lanes
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
+from tui.draw.tiles import paint_centred
 from tui.explain.followed import (
     diagram_with_values,
     message_arrows,
@@ -22,20 +23,15 @@ from tui.explain.followed import (
 )
 from tui.explain.ring_state import highlighted_key_location
 from tui.explain.stages import displayed_incident
+from tui.panels.cards.node_tile import has_master
+from tui.panels.clients import paint_clients_panel
+from tui.panels.members.matrix_tiles import paint_matrix_panel
+from tui.panels.messages.sequence_diagram import DiagramStyle, choose_lifelines, paint_diagram
+from tui.panels.ring.cluster_panel import diagram_legend, paint_border, paint_cluster_diagram
+from tui.panels.ring.summary import summarise_cluster
+from tui.panels.stages.chart import paint_chart
+from tui.panels.stages.recovery_panel import paint_incident_panel
 from tui.scene import Scene
-from tui.screens.large.node_tile import has_master
-from tui.screens.large.tiles import paint_centred
-from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lifelines, paint_diagram
-from tui.screens.panels.clients import paint_clients_panel
-from tui.screens.panels.cluster_picture.panel import (
-    diagram_legend,
-    paint_border,
-    paint_cluster_diagram,
-)
-from tui.screens.panels.cluster_picture.summary import summarise_cluster
-from tui.screens.panels.matrix_tiles import paint_matrix_panel
-from tui.screens.recovery.chart import paint_chart
-from tui.screens.recovery.panel import paint_incident_panel
 
 STAGES_ROWS: Final = 5
 """Height of the panel with the strip of recovery stages, in rows."""

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.observe.view.glyphs import GlyphSet
+from cluster.util.glyphs import GlyphSet
 from talk.pictures.bars import TALL, Bar, figure_text, parse_figures
 from tui.draw.big_font import HEIGHT, render_large_text
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
+from tui.draw.tiles import paint_centred
 from tui.draw.wrapping import wrap
-from tui.screens.large.tiles import paint_centred
 
 _Row = tuple[str, str]
 """A row of text and its colour role."""

@@ -6,7 +6,7 @@ import re
 from collections.abc import Container
 from typing import Final
 
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from talk.deck.notes import split_speech_and_key_presses
 from tui.draw.frame import StyledText
 from tui.draw.wrapping import wrap_words

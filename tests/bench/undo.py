@@ -20,7 +20,6 @@ import msgspec
 from cluster.config import SECOND, ArchitectureName
 from cluster.observe.fold.fold import fold
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.stepping import StepModeView
 from cluster.sim.interactive.commands import Setup, SimResponse
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
@@ -28,7 +27,8 @@ from cluster.sim.stepping.steps import StepCommand
 from tests.bench.figures import figure
 from tests.cluster.sim.stepping.support import play
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.step_mode import StepModeView
+from tui.tabs.registry import paint_screen
 
 BUDGET_S = 0.5
 STEPS = "put n2 cat new; deliver; fire n2; get n3 cat; kill n1; fire client; get n2 cat; deliver"

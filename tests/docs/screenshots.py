@@ -32,7 +32,6 @@ from cluster.observe.view.key_inspection import KeyInspection
 from cluster.observe.view.key_operation import KeyOperation, describe_operation
 from cluster.observe.view.model import ClusterView, Simulated
 from cluster.observe.view.names import TABS_BY_NAME, ScreenName
-from cluster.observe.view.stepping import StepModeView
 from cluster.observe.view.trouble import TroubleList
 from cluster.sim.interactive.commands import (
     AdvanceTime,
@@ -72,10 +71,11 @@ from tui.dashboard.demo.progress import Progress
 from tui.dashboard.demo.steps import next_step
 from tui.dashboard.key_tab.key_operations import choose_coordinator
 from tui.draw.frame import Frame
+from tui.explain.stage_selection import selection_of
 from tui.export.files import render_animated_svg
 from tui.scene import CompareState, Scene
-from tui.screens.recovery.stage_selection import selection_of
-from tui.screens.registry import paint_screen
+from tui.step_mode import StepModeView
+from tui.tabs.registry import paint_screen
 
 IMAGES: Final = Path(__file__).parents[2] / "docs" / "images"
 ELIXIR_RECORDING: Final = Path(__file__).parents[1] / "tui" / "export" / "elixir.rec"

@@ -24,8 +24,8 @@ CROSSING = " ".join([*SYSTEM_SUITES, END_TO_END, "tests/compat"])
         ("cluster/node/node.py", f"tests/cluster/node {CROSSING}"),
         ("cluster/lab/beam/revision.py", f"tests/masterless/mix {CROSSING}"),
         (
-            "tui/screens/overview/overview.py",
-            f"tests/system/real {END_TO_END} tests/system/truth tests/tui/screens/overview",
+            "tui/tabs/overview/overview.py",
+            f"tests/system/real {END_TO_END} tests/system/truth tests/tui/tabs/overview",
         ),
         ("masterless/site/build.py", "tests/masterless/site"),
         (

@@ -19,7 +19,6 @@ from textual.events import Key
 from textual.keys import _character_to_key
 
 from cluster.config import MS, SECOND
-from cluster.observe.stories.last_join import modulo_moved_share
 from masterless.cli.commands.talk import BUNDLED_DECK, bundled_outline
 from talk.deck.model import is_in_main_sequence
 from talk.stage.app import StageApp, StageOptions
@@ -31,6 +30,7 @@ from talk.stage.painting import SEARCH_HINT
 from talk.stage.performance import RunningTalk
 from talk.stage.question_input import QuestionInput
 from tui.actions.commands import parse_command
+from tui.explain.last_join import modulo_moved_share
 
 PAGE = Path(__file__).parents[2] / "docs" / "guide" / "give-the-talk.md"
 DECK = bundled_outline().deck

@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from cluster.facts.envelope import Fact
 from cluster.observe.fold.fold import fold
 from cluster.observe.polling.poll import Poll, PolledNode, PolledState
+from cluster.observe.rings.ring_ranges import build_layout
 from cluster.observe.sources.poll_facts import PollDiffer
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.rings.ring_ranges import build_layout
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.evidence import Evidence
 from cluster.values.observer.observed import (

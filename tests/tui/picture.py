@@ -11,11 +11,11 @@ from pathlib import Path
 
 from cluster.observe.view.names import ScreenName
 from tui.actions.footer import footer_actions
+from tui.chrome.footer import _GAP, _place_actions
+from tui.chrome.layout import body_box
 from tui.draw.frame import Frame, HitTarget, style_by_id
 from tui.draw.themes import PALETTES, SYNTAX, _colours_by_role, _syntax_colour
 from tui.scene import Scene
-from tui.screens.chrome.footer import _GAP, _place_actions
-from tui.screens.chrome.layout import body_box
 
 GOLDEN = Path(__file__).parent / "golden"
 

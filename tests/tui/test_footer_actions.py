@@ -18,13 +18,13 @@ from cluster.values.members import NodeId
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster
 from tests.tui.story import DEAD, KILLED, QUIET, scene_at, story
 from tui.actions.footer import fit_action_labels, footer_actions
+from tui.chrome.footer import paint_footer
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.slow_replay import LEAD_US, NO_FAILURE, SlowMotionReplay
 from tui.draw.frame import Button, ClickRegion, Frame
 from tui.keymap import BY_ACTION, KEYS
 from tui.scene import Scene
-from tui.screens.chrome.footer import paint_footer
-from tui.screens.overview.screen import paint as paint_home
+from tui.tabs.overview.screen import paint as paint_home
 
 
 def demo(at: int) -> Scene:

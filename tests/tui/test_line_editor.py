@@ -7,9 +7,9 @@ from random import Random
 from cluster.observe.view.model import ClusterView
 from cluster.values.key_requests import KeyRequest
 from tui.actions.commands import parse_command
+from tui.chrome.prompt import paint_input
 from tui.draw.frame import Frame
 from tui.line_editor import HISTORY_MAX, LINE_MAX, LineEditor, TypedLine
-from tui.screens.chrome.prompt import paint_input
 
 
 def offer(text: str) -> tuple[str, ...]:

@@ -13,7 +13,6 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import OperationStarted
 from cluster.observe.fold.fold import fold
 from cluster.observe.stories.story import CausalTrace, build_trace, trace_roots
-from cluster.observe.stories.story_selection import TraceSelection
 from cluster.observe.stories.trace_index import TraceIndex
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.messages import GetRequest, PutRequest
@@ -21,6 +20,7 @@ from cluster.values.members import MemberState
 from tests.support.world import World
 from tui.draw.frame import Frame
 from tui.scene import Scene
+from tui.story_selection import TraceSelection
 
 KEY = b"room:7/a1"
 

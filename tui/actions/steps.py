@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.observe.view.stepping import StepModeView
 from cluster.sim.stepping.steps import StepCommand, StepMessage, StepTimer
 from tui.actions.model import Offer, SelectItem
+from tui.step_mode import StepModeView
 
 
 def describe_item(item: StepMessage | StepTimer) -> str:

@@ -28,8 +28,8 @@ from textual.screen import Screen
 from textual.strip import Strip
 from textual.widget import Widget
 
-from cluster.observe.view.glyphs import ascii_only
-from cluster.observe.view.text_width import is_narrow, one_char_per_cell
+from cluster.util.glyphs import ascii_only
+from cluster.util.text_width import is_narrow, one_char_per_cell
 from tui.draw.frame import ClickRegion, Frame
 from tui.draw.themes import Appearance, Theme
 

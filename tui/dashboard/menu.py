@@ -38,7 +38,7 @@ from tui.dashboard.state import DashboardState
 from tui.dashboard.stepping import StepModeControls
 from tui.draw.frame import ClickRegion, Frame
 from tui.scene import Scene
-from tui.screens.sheets.action_menu import MenuView, paint_action_menu, paint_prompt_buttons
+from tui.sheets.action_menu import MenuView, paint_action_menu, paint_prompt_buttons
 
 NODE_GROUPS: Final[tuple[OfferGroup, ...]] = ("node", "data")
 MESSAGE_GROUPS: Final[tuple[OfferGroup, ...]] = ("message",)

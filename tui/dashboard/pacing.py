@@ -16,11 +16,11 @@ from cluster.analysis.incidents.model import Incident
 from cluster.observe.recording.timeline import has_state_to_draw
 from cluster.observe.state.system import engine_info
 from cluster.observe.stories.story_playback import ROW_US
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.names import ScreenName
 from cluster.runtime import clock
 from cluster.sim.workers import HAS_THREADS
+from cluster.util.memo import IdentityCache
 from tui.dashboard.feed import (
     FactFeed,
 )
@@ -30,7 +30,7 @@ from tui.draw.themes import (
     IDLE_US,
 )
 from tui.scene import Scene
-from tui.screens.registry import PAINTERS
+from tui.tabs.registry import PAINTERS
 
 FPS: Final = 30
 TICK_US: Final = 1_000_000 // FPS
@@ -64,7 +64,7 @@ def import_screen_modules() -> None:
 
 def precompute_charts(scene: Scene, width: int, height: int) -> None:
     """Compute and cache the charts of the next frame while the dashboard is idle."""
-    from tui.screens.metrics.screen import prerender_charts
+    from tui.tabs.metrics.screen import prerender_charts
 
     prerender_charts(scene, width, height)
 

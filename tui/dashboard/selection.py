@@ -17,12 +17,6 @@ from cluster.observe.details.metrics import PlotName, next_plot, plot_for_click_
 from cluster.observe.details.room_lanes import adjacent_room
 from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.observed import adjacent_ring_name, ring_to_display
-from cluster.observe.stories.story_selection import (
-    EMPTY_SELECTION,
-    TraceSelection,
-    apply_trace_click,
-    apply_trace_shortcut,
-)
 from cluster.observe.stories.traffic_ranking import TrafficKey
 from cluster.observe.view.application import ProcessName
 from cluster.observe.view.model import ClusterView
@@ -31,9 +25,7 @@ from cluster.values.members import NodeId
 from cluster.values.snapshot import SHELL_LABEL
 from tui.dashboard.key_tab.key_operations import choose_coordinator
 from tui.draw.frame import APPLICATION, ROOM
-from tui.keymap import SCREENS
-from tui.scene import Scene, StageSelection, has_stage_pictures
-from tui.screens.external.following import (
+from tui.explain.followed_process import (
     PROCESS_TARGET,
     TRAFFIC_TARGET,
     adjacent_item,
@@ -43,9 +35,17 @@ from tui.screens.external.following import (
     click_target,
     matching_traffic,
 )
-from tui.screens.messages.story_pictures import picture_entries
-from tui.screens.overview.history_panel import RowKey
-from tui.screens.recovery.stage_selection import STAGE_TARGET, adjacent_stage, clicked_stage
+from tui.explain.stage_selection import STAGE_TARGET, adjacent_stage, clicked_stage
+from tui.explain.story_pictures import picture_entries
+from tui.keymap import SCREENS
+from tui.panels.history import RowKey
+from tui.scene import Scene, StageSelection, has_stage_pictures
+from tui.story_selection import (
+    EMPTY_SELECTION,
+    TraceSelection,
+    apply_trace_click,
+    apply_trace_shortcut,
+)
 
 
 class Selection(Struct, frozen=True):

@@ -22,9 +22,9 @@ from cluster.runtime import clock
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState
+from tui.explain.stage_selection import selection_of
 from tui.explain.stages import displayed_incident, scene_incident
 from tui.scene import Scene, WalkStop, can_walk
-from tui.screens.recovery.stage_selection import selection_of
 
 NO_HISTORY: Final = "The history starts after this failure. ← and → show its stages."
 NOT_BEGUN: Final = "That stage hasn't happened."

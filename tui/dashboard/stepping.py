@@ -12,13 +12,13 @@ from cluster.lab.lab_facts import LabError
 from cluster.observe.view.format import capitalized
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.names import Action
-from cluster.observe.view.stepping import StepModeView, Steppable
 from cluster.runtime.tasks import TaskSet
 from cluster.sim.stepping.steps import StepCommand, StepMessage, StepState, StepVerb
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.key_tab.key_controls import KeyValueControls
 from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState
+from tui.step_mode import StepModeView, Steppable
 
 SIMULATOR_ONLY: Final = (
     "Only the simulator can control single messages. Start it with the sim command."

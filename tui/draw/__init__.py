@@ -1,1 +1,1 @@
-"""Drawing primitives: cells, rasters, colour roles and shapes. This package doesn't use Textual."""
+"""Drawing primitives: cells, rasters, colour roles, panels, tables and tiles."""

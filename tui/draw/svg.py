@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 from rich.color import Color
 
-from cluster.observe.view.text_width import SECOND_HALF
+from cluster.util.text_width import SECOND_HALF
 from tui.draw.frame import QUADRANTS, CellStyle, Frame, style_by_id
 from tui.draw.themes import Palette, Theme
 

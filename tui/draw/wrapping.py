@@ -9,7 +9,7 @@ from functools import lru_cache
 from itertools import accumulate, groupby
 from typing import Final, Generic, TypeVar
 
-from cluster.observe.view.text_width import is_narrow, text_width, to_cells
+from cluster.util.text_width import is_narrow, text_width, to_cells
 from tui.draw.panel import fit
 
 T = TypeVar("T")

@@ -6,7 +6,7 @@ From an episode to a picture
 
 1. The fold collects the messages and the copies of an incident in its episode (`cluster.observe.view.episodes`).
 2. `stages` selects the incident, and lists its stages.
-3. `pictures` derives a `StagePicture` and its caption from the episode, for each stage.
+3. `stage_pictures` derives a `StagePicture` and its caption from the episode, for each stage.
 4. `chapters` combines neighbouring stages, and keeps each chapter until its caption can have been read.
 5. `chapter_story` takes one example from each stage of a chapter.
 6. `pictured_story` chooses between that chapter and a traced request. `guided_story` reduces the
@@ -22,6 +22,7 @@ Other modules
 - `ring_state`, `forecast` and `claims` decide what is said about the ring, the next events and the
   measured results.
 - `lasting`, `background` and `expected` decide what is too brief or too ordinary to mention.
+- `filtering`, `stage_selection` and `followed_process` apply the viewer's filter and selection.
 - `path_pictures` names the pictures of the demo's path in a frame, so that the tests can find them.
 
 Invariants

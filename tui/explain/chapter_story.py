@@ -14,15 +14,15 @@ from cluster.observe.details.incident_stages import incident_stages
 from cluster.observe.state.incident_accounts import IncidentAccount
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.view.format import duration
-from cluster.observe.view.memo import IdentityCache
+from cluster.util.memo import IdentityCache
 from tui.explain.caption.moment import Caption
 from tui.explain.chapters import CHAPTER_STAGES, Chapter
 from tui.explain.followed import highlighted_key
-from tui.explain.pictures import join_or_drain_picture, stage_picture
-from tui.explain.pictures.chapter_captions import ChapterKind, chapter_caption
-from tui.explain.pictures.key_repairs import lost_hint_row
-from tui.explain.pictures.model import StagePicture, stage_of
-from tui.explain.pictures.partitions import is_leave
+from tui.explain.stage_pictures import join_or_drain_picture, stage_picture
+from tui.explain.stage_pictures.chapter_captions import ChapterKind, chapter_caption
+from tui.explain.stage_pictures.key_repairs import lost_hint_row
+from tui.explain.stage_pictures.model import StagePicture, stage_of
+from tui.explain.stage_pictures.partitions import is_leave
 from tui.explain.stages import stage_titles
 from tui.explain.write_steps import Step
 from tui.scene import Scene

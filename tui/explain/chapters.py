@@ -20,9 +20,9 @@ from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.nodes.stability import is_mere_suspicion, is_symptom
 from cluster.observe.stories.last_failure import latest_news_at
 from cluster.observe.view.episodes.model import EpisodeId
-from tui.explain.pictures.chapter_captions import ChapterKind, chapter_caption
-from tui.explain.pictures.key_repairs import repair_after_return
-from tui.explain.pictures.model import stage_of
+from tui.explain.stage_pictures.chapter_captions import ChapterKind, chapter_caption
+from tui.explain.stage_pictures.key_repairs import repair_after_return
+from tui.explain.stage_pictures.model import stage_of
 from tui.explain.stages import recent_incident
 from tui.scene import Scene
 

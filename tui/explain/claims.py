@@ -13,7 +13,6 @@ from msgspec.structs import replace
 
 from cluster.analysis.availability import OUTAGE_BOUND_US
 from cluster.analysis.masters import split_brain_duration_us, terms_with_several_masters
-from cluster.analysis.percentages import format_percent
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.assessment import Assessment, Side, assess
 from cluster.observe.state.data.client_writes import read_back_result
@@ -23,7 +22,8 @@ from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.connection import is_disconnected
 from cluster.observe.state.requirements import outdated_replicas
 from cluster.observe.view.format import counted, duration, join_spaced
-from cluster.observe.view.glyphs import Glyphs
+from cluster.util.glyphs import Glyphs
+from cluster.util.percentages import format_percent
 from tui.draw.frame import StyledSpan
 from tui.explain.ring_state import sides_in_order
 from tui.explain.stages import scene_incident

@@ -27,8 +27,8 @@ from cluster.observe.view.key_operation import KeyOperation
 from cluster.values.key_names import is_about_key, key_label
 from cluster.values.members import NodeId
 from cluster.values.replicas import TOMBSTONE
-from tui.draw.cluster_diagram import Arrow
 from tui.draw.frame import CONTROL_REPLACEMENTS
+from tui.pictures.cluster.diagram import Arrow
 from tui.scene import Scene
 
 ARROWS_MAX: Final = 4

@@ -12,12 +12,12 @@ from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.stories.message_wording import KnownValues, ordinal
 from cluster.observe.stories.quorum_count import REPLICA_RESPONSES
 from cluster.observe.stories.sequence import sequence_diagram_of
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
+from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId
 from tui.explain.meaning import MarkKind, Meaning
-from tui.explain.pictures.key_repairs import loss_meaning
-from tui.explain.pictures.model import Stage, stage_of
+from tui.explain.stage_pictures.key_repairs import loss_meaning
+from tui.explain.stage_pictures.model import Stage, stage_of
 from tui.explain.write_steps import Remark, Step, is_counted_copy, steps_of, with_merged_copies
 from tui.guided import ShownRead
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from cluster.observe.stories.last_join import is_latest_change_a_join
 from cluster.observe.view.model import ClusterView
+from tui.explain.last_join import is_latest_change_a_join
 from tui.explain.meaning import MarkKind
 from tui.explain.write_steps import Step
 

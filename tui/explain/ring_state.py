@@ -24,12 +24,12 @@ from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
 from cluster.observe.state.nodes.node_states import NodeState, node_states
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.format import abbreviate_names, common_prefix_length
-from cluster.observe.view.memo import IdentityCache
-from cluster.observe.view.text_width import clip, fitting_suffix, text_width
+from cluster.util.memo import IdentityCache
+from cluster.util.text_width import clip, fitting_suffix, text_width
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
-from tui.draw.node_box import Condition
 from tui.explain.followed import highlighted_key
+from tui.pictures.node_box import Condition
 from tui.scene import LABEL_WIDTH, Scene
 
 _EXTERNAL_LABEL_WIDTH: Final = 10

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from cluster.analysis.percentages import format_percent
 from cluster.experiments.compare.results import (
     HANDOVER_OVERLAP_US,
     ArchitectureResult,
@@ -11,6 +10,7 @@ from cluster.experiments.compare.results import (
     format_success_rate,
 )
 from cluster.experiments.compare.schedules import SchedulePlan
+from cluster.util.percentages import format_percent
 
 
 def summarize_result(result: ArchitectureResult, plan: SchedulePlan) -> str:

@@ -40,9 +40,9 @@ from cluster.observe.view.followed_key import (
     includes,
 )
 from cluster.observe.view.format import StatusLine, Tone, joined, singular_or_plural
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.records.versions import join_contexts
+from cluster.util.memo import IdentityCache
 from cluster.values.fault_amounts import describe_amount
 from cluster.values.faults import FAULTS
 from cluster.values.key_names import escape_key

@@ -38,9 +38,9 @@ from cluster.observe.view.format import (
     format_partitions,
     join_spaced,
 )
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView, Sample
 from cluster.observe.view.series import Series, mean, operations_per_second, per_second
+from cluster.util.memo import IdentityCache
 from cluster.values.members import STOPPED, MemberState, NodeId
 from cluster.values.snapshot import RECENT_US
 

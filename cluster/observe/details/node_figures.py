@@ -8,7 +8,7 @@ from typing import Final, Literal, NamedTuple, TypeVar
 from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.view.format import age, format_bytes
 from cluster.observe.view.model import NodeView
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from cluster.values.members import UNKNOWN_ADDRESS
 
 FigureTitle = Literal["address", "version", "uptime", "restarts", "data", "free"]

@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import Final
 
 from cluster.observe.view.format import common_prefix_length
-from cluster.observe.view.text_width import clip, text_width
+from cluster.util.text_width import clip, text_width
 from cluster.values.replicas import TOMBSTONE
 
 VALUE_CHARS_MAX: Final = 16

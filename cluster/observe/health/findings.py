@@ -34,8 +34,8 @@ from cluster.observe.state.nodes.stability import might_relapse, recently_heard,
 from cluster.observe.state.requirements import health_evidence
 from cluster.observe.state.system import is_locally_managed, traits_of
 from cluster.observe.view.format import Tone
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
+from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Evidence
 from cluster.values.observer.findings import BOOTING, OUT_OF_REACH, Finding, Severity

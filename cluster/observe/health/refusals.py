@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cluster.analysis.percentages import format_percent
 from cluster.config import DEMO, SECOND
 from cluster.observe.state.data.coverage import MIN_SUCCESS_RATE, nodes_failing_operations
 from cluster.observe.state.incident_accounts import incident_accounts
@@ -18,6 +17,7 @@ from cluster.observe.state.nodes.stability import instabilities
 from cluster.observe.state.sides import last_heal_at
 from cluster.observe.view.format import joined
 from cluster.observe.view.model import ClusterView, NodeView, OperationOutcomeCounts
+from cluster.util.percentages import format_percent
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId
 from cluster.values.request_errors import RequestService

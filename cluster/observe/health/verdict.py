@@ -41,9 +41,7 @@ from cluster.observe.view.format import (
     singular_or_plural,
     with_verb,
 )
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.text_width import text_width
 from cluster.observe.wording.finding_text import (
     Wording,
     as_listed,
@@ -51,6 +49,8 @@ from cluster.observe.wording.finding_text import (
     uncapitalize,
     wordings_with_cause,
 )
+from cluster.util.memo import IdentityCache
+from cluster.util.text_width import text_width
 from cluster.values.key_requests import Quorums
 from cluster.values.observer.findings import Finding
 

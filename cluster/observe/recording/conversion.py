@@ -29,11 +29,11 @@ from cluster.facts.node import (
     SnapshotTaken,
 )
 from cluster.facts.observer import ServiceObserved
+from cluster.facts.pack import DamagedError, pack_facts, unpack_facts
 from cluster.observe.fold.fold import fold
 from cluster.observe.recording.timeline import FOLDED_AT_ONCE, FactTimeline
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.model import ClusterView, Disagreement, NodeView
-from cluster.observe.view.pack import DamagedError, pack_facts, unpack_facts
 from cluster.observe.view.trace import Trace, TraceChunk
 from cluster.protocol.node_problems import OVERDUE_US
 from cluster.values.key_names import KeyName

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from cluster.facts.envelope import Fact
+from cluster.facts.pack import ChunkFacts, unpack_facts
 from cluster.observe.recording.rec_format import (
     MARKS_KEPT,
     FactChunk,
@@ -19,7 +20,6 @@ from cluster.observe.recording.rec_format import (
 )
 from cluster.observe.recording.timeline import FactTimeline, read_view
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.pack import ChunkFacts, unpack_facts
 
 BUFFER_US: Final = 15 * 60_000_000
 """Microseconds of history that a live dashboard keeps."""

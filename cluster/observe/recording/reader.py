@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import FactsLost
+from cluster.facts.pack import CODEC, ChunkFacts, DamagedError, unpack_facts
 from cluster.observe.recording.conversion import Conversion, with_episodes
 from cluster.observe.recording.rec_format import (
     MAGIC,
@@ -39,7 +40,6 @@ from cluster.observe.recording.scan import (
 from cluster.observe.recording.timeline import FactTimeline, has_state_to_draw, read_view
 from cluster.observe.recording.writer import CLOCK, is_locked_by_writer
 from cluster.observe.view.model import OBSERVER, ClusterView
-from cluster.observe.view.pack import CODEC, ChunkFacts, DamagedError, unpack_facts
 
 CHECKED_BYTES_MAX: Final = 64 * 1_048_576
 """Maximum size in bytes of a file that is fully checked when it is opened, which takes about 50 ms.

@@ -3,7 +3,7 @@
     89 'TREC1' 0d 0a                       magic bytes
     [u32 length][u8 type][u32 crc][body]   records, big-endian; CRC-32 of the type and the body
     H  header        the cluster, the recording program and the start time
-    E  chunk         up to 512 compressed facts (see `cluster.observe.view.pack`)
+    E  chunk         up to 512 compressed facts (see `cluster.facts.pack`)
     S  snapshot      a complete compressed view, with the number of facts that it includes
     M  mark          a notable moment that the user can jump to
     I  index         offsets of the previous index and of the records since then;
@@ -34,9 +34,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
+from cluster.facts.pack import CODEC, LEVEL, DamagedError, pack_facts
 from cluster.observe.fold.draft import fact_indexes_of_marks
 from cluster.observe.view.model import ClusterView, TimelineMark
-from cluster.observe.view.pack import CODEC, LEVEL, DamagedError, pack_facts
 from cluster.util.undecodable import UNDECODABLE
 
 CHUNK_FACTS: Final = 512

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.facts.pack import CODEC, pack_facts
 from cluster.observe.recording.playback import Notice
 from cluster.observe.recording.reader import NotARecordingError, Recording
 from cluster.observe.recording.rec_format import (
@@ -20,7 +21,6 @@ from cluster.observe.recording.rec_format import (
 from cluster.observe.recording.scan import RecordReader, ScanResult, lost_facts_chunk, scan_records
 from cluster.observe.recording.writer import Writer, create_locked_file
 from cluster.observe.view.format import counted
-from cluster.observe.view.pack import CODEC, pack_facts
 from cluster.util.atomic_files import replace_atomically
 
 COPIES_MAX: Final = 1_000

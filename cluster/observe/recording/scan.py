@@ -18,6 +18,7 @@ from msgspec import Struct
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import FactsLost
+from cluster.facts.pack import ChunkFacts, DamagedError
 from cluster.observe.recording.rec_format import (
     BODY_BYTES_MAX,
     HEAD,
@@ -35,7 +36,6 @@ from cluster.observe.recording.rec_format import (
 )
 from cluster.observe.view.format import counted
 from cluster.observe.view.model import OBSERVER
-from cluster.observe.view.pack import ChunkFacts, DamagedError
 
 CHUNK_COUNT_MAX: Final = 100_000
 """Maximum number of facts in a chunk. A chunk with a higher count is treated as damaged."""

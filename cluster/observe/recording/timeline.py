@@ -19,10 +19,10 @@ from typing import Final
 import msgspec
 
 from cluster.facts.envelope import Fact
+from cluster.facts.pack import ChunkFacts, DamagedError, decompress_bounded
 from cluster.observe.fold.fold import fold
 from cluster.observe.recording.rec_format import RecordedMark
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.pack import ChunkFacts, DamagedError, decompress_bounded
 from cluster.util.undecodable import UNDECODABLE
 
 CHUNK_CACHE_SIZE: Final = 12

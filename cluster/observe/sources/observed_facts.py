@@ -24,6 +24,7 @@ from cluster.facts.observer import (
 )
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.polling.poll import Poll, PolledNode
+from cluster.observe.rings.ring_ranges import degraded_ranges
 from cluster.observe.sources.recovery_tracker import RecoveryTracker, down_nodes
 from cluster.observe.sources.sanitize import (
     FUNCTION_MAX,
@@ -36,7 +37,6 @@ from cluster.observe.sources.sanitize import (
     sanitize_ring_layout,
     sanitize_skipped_check,
 )
-from cluster.observe.view.rings.ring_ranges import degraded_ranges
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observer.observed import (
     NOT_REPORTED,

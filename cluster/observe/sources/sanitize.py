@@ -23,7 +23,7 @@ from cluster.facts.envelope import Payload
 from cluster.facts.node import ProbeMissed, SuspicionConfirmed, SuspicionRaised, SuspicionRefuted
 from cluster.observe.polling.poll import NO_ADDRESS, DetailRow, Poll, PolledNode, PolledState
 from cluster.observe.view.model import LAB, OBSERVER
-from cluster.observe.view.text_width import to_cells
+from cluster.util.text_width import to_cells
 from cluster.values.members import ADDRESS_PATTERN, Address, NodeId, natural_sort_key
 from cluster.values.observer.evidence import Caveat, Evidence, Location, Replica
 from cluster.values.observer.findings import Finding

@@ -18,9 +18,9 @@ from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.service import accepts_requests
 from cluster.observe.state.reachability import cut_peers
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.store.access import Partitions, Reach, Replicas, can_read, can_write
+from cluster.util.memo import IdentityCache
 from cluster.values.availability import Availability
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable

@@ -58,10 +58,10 @@ from cluster.observe.state.nodes.keepers import absent_keepers
 from cluster.observe.state.nodes.service import accepts_requests
 from cluster.observe.state.reachability import can_requests_time_out
 from cluster.observe.state.system import engine_info, is_inspected
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.view.own_writes import OwnWrite, unrepaired_losses
 from cluster.protocol.store.access import Partitions
+from cluster.util.memo import IdentityCache
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable

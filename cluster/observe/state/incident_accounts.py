@@ -28,8 +28,8 @@ from cluster.observe.state.nodes.removal import will_be_removed
 from cluster.observe.state.requirements import outdated_replicas
 from cluster.observe.state.system import detected_before_first_poll, engine_info
 from cluster.observe.view.episodes.model import START, episode_id_of
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
+from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ReportedFigure
 

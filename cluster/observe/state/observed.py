@@ -12,19 +12,14 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.config import TimeUs
+from cluster.observe.rings.key_hashes import KEY_HASHES, document_id_error
+from cluster.observe.rings.ring_ranges import owners_of, range_index_at, range_lengths, ring_size
 from cluster.observe.state.data.coverage import is_serving
 from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
 from cluster.observe.state.system import causes_by_node, traits_of
 from cluster.observe.view.format import counted, joined
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView
-from cluster.observe.view.rings.key_hashes import KEY_HASHES, document_id_error
-from cluster.observe.view.rings.ring_ranges import (
-    owners_of,
-    range_index_at,
-    range_lengths,
-    ring_size,
-)
+from cluster.util.memo import IdentityCache
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.observer.findings import ROUTE_FAILED
 from cluster.values.observer.observed import (

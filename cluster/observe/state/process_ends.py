@@ -14,8 +14,8 @@ from typing import Final, Literal, NamedTuple
 
 from cluster.observe.view.application import ProcessLife, ProcessName, TrackedMessage
 from cluster.observe.view.format import joined
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId
 
 KILL: Final = ":kill"

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.observe.rings.ring_ranges import degraded_ranges
 from cluster.observe.state.assessment import Assessment, assess
 from cluster.observe.state.data.coverage import has_left, is_serving
 from cluster.observe.state.data.losses import loss_reports
@@ -23,11 +24,10 @@ from cluster.observe.state.nodes.pods import with_terminations
 from cluster.observe.state.nodes.service import drain_of
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.format import counted, joined
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView
-from cluster.observe.view.rings.ring_ranges import degraded_ranges
 from cluster.protocol.store.access import Partitions
 from cluster.protocol.store.ring import partition_of
+from cluster.util.memo import IdentityCache
 from cluster.values.members import NOBODY, NodeId, natural_sort_key
 from cluster.values.observer.evidence import (
     Caveat,

@@ -72,9 +72,9 @@ from cluster.observe.stories.story import (
 )
 from cluster.observe.view.format import LATENCY_MIN_US, capitalized, counted, joined, latency
 from cluster.observe.view.key_operation import KeyOperation, describe_missed_write
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.message_rates import message_family_of
 from cluster.observe.view.model import ClusterView
+from cluster.util.memo import IdentityCache
 from cluster.values.faults import Fault
 from cluster.values.key_names import is_about_key, key_label
 from cluster.values.members import Claim, MemberState, NodeId

@@ -31,8 +31,8 @@ from cluster.facts.node import (
 )
 from cluster.observe.stories.trace_index import TraceIndex, suspected_member
 from cluster.observe.view.key_operation import without_outcome
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.message_rates import message_family_of
+from cluster.util.memo import IdentityCache
 from cluster.values.key_names import KeyName, is_about_key, key_label
 from cluster.values.members import MemberState, NodeId
 

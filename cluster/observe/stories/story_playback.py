@@ -41,8 +41,8 @@ from cluster.observe.stories.story import (
 )
 from cluster.observe.stories.trace_index import TraceIndex, suspected_member
 from cluster.observe.view.episodes.model import EpisodeId, episode_id_of
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
+from cluster.util.memo import IdentityCache
 from cluster.values.key_names import is_about_key
 from cluster.values.members import MemberState
 

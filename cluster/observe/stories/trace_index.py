@@ -24,9 +24,9 @@ from cluster.facts.node import (
     SuspicionConfirmed,
     SuspicionRaised,
 )
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import MessageId
 from cluster.observe.view.trace import CHUNKS_MAX, Trace
+from cluster.util.memo import IdentityCache
 from cluster.values.key_names import format_key, is_about_key
 from cluster.values.members import MemberState, NodeId
 from cluster.values.request_errors import error_class, operation_error

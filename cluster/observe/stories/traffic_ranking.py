@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from cluster.observe.view.application import ApplicationView
 from cluster.observe.view.format import duration
-from cluster.observe.view.memo import IdentityCache
+from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId
 from cluster.values.observer.process_messages import AUDIT, LinkMode, MessageKind, ProcessMessage
 

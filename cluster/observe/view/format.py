@@ -9,7 +9,7 @@ from typing import Final, Literal, NamedTuple
 from msgspec import Struct
 
 from cluster.observe.view.model import LAB, OBSERVER
-from cluster.observe.view.text_width import clip, fitting_suffix, text_width
+from cluster.util.text_width import clip, fitting_suffix, text_width
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import RingTable

@@ -11,7 +11,7 @@ from msgspec.structs import astuple
 from cluster.observe.view.format import capitalized, counted, joined
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.own_writes import WriteFate
-from cluster.observe.view.text_width import clip, text_width
+from cluster.util.text_width import clip, text_width
 from cluster.values.key_names import escape_key
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId

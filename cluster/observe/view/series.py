@@ -14,8 +14,8 @@ from operator import attrgetter
 from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from cluster.config import DurationUs, TimeUs
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import NodeView, Sample
+from cluster.util.memo import IdentityCache
 
 ROWS_MAX: Final = 1_024
 """Maximum number of cached rows of slots."""

@@ -31,7 +31,7 @@ from cluster.facts.node import (
     SuspicionRaised,
     SuspicionRefuted,
 )
-from cluster.observe.view.pack import pack_facts, unpack_facts
+from cluster.facts.pack import pack_facts, unpack_facts
 
 # Every message kind belongs to exactly one family. A kind that only a newer node knows counts as "other".
 

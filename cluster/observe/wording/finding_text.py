@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from cluster.values.observer.findings import STILL_SERVING_PREFIX, Finding
 
 ANSWERED_BRIEF: Final = "Serving; "

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from time import localtime, strftime
 from typing import Final
 
-from cluster.observe.view.text_width import pad_to_width, text_width
+from cluster.util.text_width import pad_to_width, text_width
 
 _WORD: Final = re.compile(r"\S*`[^`]*`\S*|\S+")
 """Matches a word, or a command in backticks."""

@@ -16,7 +16,6 @@ from urllib.parse import parse_qsl, unquote_to_bytes
 import msgspec
 from msgspec import Struct, field
 
-from cluster.analysis.totals import NodeTotals
 from cluster.config import Config
 from cluster.facts.envelope import Fact
 from cluster.protocol.effects import Response
@@ -28,6 +27,7 @@ from cluster.runtime.http_api.preconditions import (
     RequestPreconditions,
     parse_conditions,
 )
+from cluster.runtime.totals import NodeTotals
 from cluster.values.faults import ActiveFaultDescriptions, Direction, FaultKind
 from cluster.values.members import EpochAndSeq, NodeId
 from cluster.values.replicas import ReplicaJson

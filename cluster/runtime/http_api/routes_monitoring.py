@@ -11,7 +11,6 @@ from functools import partial
 from itertools import product
 from typing import TYPE_CHECKING, Final, Literal, get_args
 
-from cluster.analysis.totals import CountedEvent, NodeTotals
 from cluster.facts.envelope import Fact
 from cluster.facts.node import SnapshotTaken
 from cluster.protocol.inputs import SnapshotQuery
@@ -25,6 +24,7 @@ from cluster.runtime.http_api.http import (
     json_response,
     submit_to_node,
 )
+from cluster.runtime.totals import CountedEvent, NodeTotals
 from cluster.values.members import MemberState, NodeId
 from cluster.values.protection import PROTECTIONS
 from cluster.values.request_errors import RequestService

@@ -54,7 +54,7 @@ class RingLayout(Struct, frozen=True, array_like=True, cache_hash=True):
     Range `i` contains the positions after `ends[i - 1]`, up to and including `ends[i]`. Range 0
     starts at `lowest`, and also contains the positions after the last end. A gap is a range without
     owners. Two nodes agree on a ring if their layouts are equal, so `members` must be sorted.
-    `cluster.observe.view.rings.ring_ranges.build_layout` returns a layout in this form.
+    `cluster.observe.rings.ring_ranges.build_layout` returns a layout in this form.
     """
 
     members: tuple[NodeId, ...]
@@ -73,7 +73,7 @@ class RingLayout(Struct, frozen=True, array_like=True, cache_hash=True):
     quorum: int = 0
     """Number of live owners that a range needs for a quorum, or 0 if the system has no quorums."""
     hash_function: str = ""
-    """A key of `cluster.observe.view.rings.key_hashes.KEY_HASHES`, or an empty string if keys can't be looked up."""
+    """A key of `cluster.observe.rings.key_hashes.KEY_HASHES`, or an empty string if keys can't be looked up."""
     terms: RingTerms = RingTerms()
     hex_digits: int = 0
     """Number of hexadecimal digits with which the system writes a position, or 0 for decimal."""

@@ -12,14 +12,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from cluster.analysis.percentages import format_percent
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.errors import PollErrorKind
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import group_pairs, separate_failures, sort_nodes
 from cluster.observe.polling.poller import SlowQueryError
+from cluster.observe.rings.ring_ranges import DegradedRanges, degraded_ranges
 from cluster.observe.view.format import counted, joined, with_verb
-from cluster.observe.view.rings.ring_ranges import DegradedRanges, degraded_ranges
+from cluster.util.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.cassandra.liveness import PAUSE_US

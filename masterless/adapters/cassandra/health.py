@@ -6,12 +6,12 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from cluster.analysis.percentages import format_percent
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import group_pairs, sort_nodes
+from cluster.observe.rings.ring_ranges import ownership_fractions
 from cluster.observe.view.format import counted, duration, joined, with_verb
-from cluster.observe.view.rings.ring_ranges import ownership_fractions
+from cluster.util.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.cassandra import streams

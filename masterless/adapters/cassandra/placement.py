@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.observe.polling.checks import quorum_size
-from cluster.observe.view.rings.murmur3 import HIGHEST_TOKEN, LOWEST_TOKEN
+from cluster.observe.rings.murmur3 import HIGHEST_TOKEN, LOWEST_TOKEN
 from cluster.values.members import NodeId
 from cluster.values.observer.observed import RingLayout, RingTerms
 

@@ -18,7 +18,7 @@ from msgspec.json import decode
 
 from cluster.observe.polling.checks import quorum_size
 from cluster.observe.polling.grouping import group_pairs
-from cluster.observe.view.rings.ring_ranges import build_layout
+from cluster.observe.rings.ring_ranges import build_layout
 from cluster.values.members import NodeId
 from cluster.values.observer.observed import RingLayout, RingTerms
 

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.observe.recording.history import RecordedHistory
-from cluster.observe.view.glyphs import GlyphSet, convert_for_glyph_set
 from cluster.observe.wording.layout import wrap_lines
+from cluster.util.glyphs import GlyphSet, convert_for_glyph_set
 from masterless.cli.commands.sim_recording import parse_fault_plan, parse_fault_requests
 from masterless.cli.errors import OptionError
 from masterless.cli.output import warn

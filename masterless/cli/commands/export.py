@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from cluster.observe.view.names import SCREEN_TITLES, ScreenName
-from cluster.observe.view.shell_words import quote_path
 from cluster.util.errors import ExitStatus
+from cluster.util.shell_words import quote_path
 from masterless.cli.argument_types import parse_export_file, parse_seconds
 from masterless.cli.errors import (
     EXIT_FAILURE,

@@ -10,9 +10,9 @@ import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from cluster.observe.view.shell_words import command_with_operands
 from cluster.util.errors import ExitStatus
 from cluster.util.input_limits import parse_json
+from cluster.util.shell_words import command_with_operands
 from masterless.cli.argument_types import (
     address_to_type,
     parse_header_value,

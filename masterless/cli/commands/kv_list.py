@@ -9,8 +9,8 @@ import sys
 from collections.abc import Container, Mapping
 from typing import TYPE_CHECKING
 
-from cluster.observe.view.shell_words import shell_command
 from cluster.util.errors import ExitStatus
+from cluster.util.shell_words import shell_command
 from masterless.cli.argument_types import address_to_type, parse_node_address
 from masterless.cli.default_address import DEFAULT_ADDRESS_HELP, default_to_own_cluster
 from masterless.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError, OptionError

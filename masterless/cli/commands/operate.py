@@ -7,9 +7,9 @@ import shlex
 import sys
 from typing import TYPE_CHECKING, Any
 
-from cluster.observe.view.shell_words import command_with_operands
 from cluster.observe.wording.layout import output_width, wrap_lines
 from cluster.util.errors import ExitStatus
+from cluster.util.shell_words import command_with_operands
 from masterless.cli.argument_types import (
     address_to_type,
     parse_node_address,

@@ -20,12 +20,12 @@ from masterless.cli.errors import EXIT_FAILURE, CommandError
 from masterless.cli.output import warn
 from tui.dashboard.saving import write_output
 from tui.draw.frame import Frame
-from tui.draw.pair_picture import draw_full_experiment
 from tui.draw.svg import frame_to_svg
 from tui.draw.themes import Palette
 from tui.export.html_player import PHONE, PageTab, PlayerPage
+from tui.panels.comparison import render_comparison
+from tui.pictures.pair import draw_full_experiment
 from tui.scene import Scene
-from tui.screens.compare.screen import render_comparison
 
 WIDTH: Final = 118
 """Width of an exported chart, in columns. It leaves space for the numbers beside the timelines."""

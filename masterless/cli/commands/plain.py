@@ -27,10 +27,10 @@ from cluster.observe.sources.own_clusters import ClusterListing, OwnCluster, wit
 from cluster.observe.sources.polled import ExternalClusterSource, open_fact_source
 from cluster.observe.state.observed import time_to_display
 from cluster.observe.view.format import counted
-from cluster.observe.view.glyphs import GlyphSet
 from cluster.observe.view.model import ClusterView
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.util.errors import ExitStatus
+from cluster.util.glyphs import GlyphSet
 from cluster.values.fault_actions import FaultRequest, resolve_toggle
 from cluster.values.members import Address
 from masterless.cli.change_log import ChangeLog

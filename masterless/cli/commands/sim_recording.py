@@ -12,8 +12,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from cluster.observe.view.shell_words import quote_path
 from cluster.util.errors import ExitStatus
+from cluster.util.shell_words import quote_path
 from masterless.cli.argument_types import parse_seconds
 from masterless.cli.errors import EXIT_OK, EXIT_USAGE, CommandError, OptionError
 from masterless.cli.output import say, warn

@@ -15,7 +15,6 @@ from pathlib import Path
 from shutil import get_terminal_size
 from typing import TYPE_CHECKING, Final
 
-from cluster.observe.view.shell_words import quote_path
 from cluster.util.errors import ExitStatus
 from cluster.util.output_files import (
     EXPERIMENT_RESULTS,
@@ -24,6 +23,7 @@ from cluster.util.output_files import (
     check_replaceable,
     export_kind,
 )
+from cluster.util.shell_words import quote_path
 from masterless.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from masterless.cli.output import print_result, say, warn
 from tui.dashboard.saving import DEFAULT_PERMISSIONS, is_device, write_output

@@ -13,7 +13,6 @@ from typing import Any, Final
 import msgspec
 
 from cluster.analysis.availability import OutcomeCounts
-from cluster.analysis.percentages import format_percent
 from cluster.config import SECOND
 from cluster.experiments.compare.results import (
     ArchitectureResult,
@@ -30,9 +29,10 @@ from cluster.experiments.pairs.model import (
     Metric,
 )
 from cluster.observe.view.format import number
+from cluster.util.percentages import format_percent
 from tui.draw.axis import TimeAxis
-from tui.draw.outcome_strip import outcome_symbol, strip_of_buckets
-from tui.screens.compare.conclusion import outage_text
+from tui.explain.compare_conclusion import outage_text
+from tui.pictures.outcome_strip import outcome_symbol, strip_of_buckets
 
 CHART_WIDTH_RANGE: Final = (16, 72)
 """Minimum and maximum width of an availability chart, in columns."""

@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from cluster.client.failure_table import UNREACHABLE_FOR_PEERS
 from cluster.observe.view.format import counted, duration, with_verb
-from cluster.observe.view.text_width import pad_to_width, text_width
 from cluster.observe.wording.event_log import WAYS
 from cluster.observe.wording.layout import wrap_lines
+from cluster.util.text_width import pad_to_width, text_width
 from tui.draw.sparkline import sparkline_text
 
 HISTORY_MAX: Final = 30

@@ -50,7 +50,7 @@ from cluster.observe.wording.layout import wrap_lines
 from cluster.observe.wording.stage_text import stage_title
 from cluster.values.observer.findings import UNRELIABLE_LINKS
 from masterless.cli.text.pictures import WIDTH, stage_as_text, text_scene
-from tui.explain.pictures import stage_picture
+from tui.explain.stage_pictures import stage_picture
 from tui.scene import has_stage_pictures
 
 ROWS_MAX: Final = 12

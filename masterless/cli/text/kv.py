@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from typing import Any, Final, NamedTuple
 
-from cluster.observe.view.shell_words import command_with_operands
 from cluster.util.input_limits import parse_json
+from cluster.util.shell_words import command_with_operands
 from tui.terminal import strip_control_bytes
 
 _ACTION_OF_VERB: Final = {

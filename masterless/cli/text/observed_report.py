@@ -10,8 +10,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.analysis.percentages import format_percent
 from cluster.observe.polling.grouping import group_pairs
+from cluster.observe.rings.ring_ranges import fraction_with_different_owners, ownership_fractions
 from cluster.observe.state.observed import (
     NOT_INSPECTED,
     format_count,
@@ -23,10 +23,7 @@ from cluster.observe.state.observed import (
 from cluster.observe.state.requirements import outdated_replicas
 from cluster.observe.view.format import counted, format_bytes, joined
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.rings.ring_ranges import (
-    fraction_with_different_owners,
-    ownership_fractions,
-)
+from cluster.util.percentages import format_percent
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observer.observed import NodeRecovery, ObservedGroup, ObservedRing, StageState
 

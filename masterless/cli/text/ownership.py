@@ -13,14 +13,14 @@ from collections.abc import Mapping, Sequence
 from math import ceil
 from typing import Final
 
-from cluster.observe.view.text_width import text_width
 from cluster.observe.wording.layout import format_table
+from cluster.util.text_width import text_width
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.explain.ring_state import ring_state, short_node_labels
+from tui.panels.ownership.slice_table import BARS
+from tui.panels.ring.sliced_ring import ReplicaState, replica_symbol, sliced_ring
 from tui.scene import Scene
-from tui.screens.panels.slice_table import BARS
-from tui.screens.panels.sliced_ring import ReplicaState, replica_symbol, sliced_ring
 
 _HEADING: Final = "partition"
 _GAP: Final = 2

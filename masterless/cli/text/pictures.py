@@ -6,28 +6,28 @@ from typing import Final, NamedTuple
 
 from cluster.observe.details.key_copies import NO_COPIES, KeyCopies
 from cluster.observe.view.episodes.model import EpisodeId
-from cluster.observe.view.glyphs import GlyphSet
 from cluster.observe.view.model import ClusterView
+from cluster.util.glyphs import GlyphSet
 from masterless.cli.text.ownership import ownership_table
 from tui.draw.frame import Frame
-from tui.draw.node_box import KEY_MARK
 from tui.draw.panel import Box
 from tui.explain.caption import explain_moment
 from tui.explain.caption.moment import Caption
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import PicturedStory, request_story
-from tui.explain.pictures.model import StagePicture
 from tui.explain.ring_state import highlighted_key_location, ring_state
+from tui.explain.stage_pictures.model import StagePicture
 from tui.explain.write_steps import Step
+from tui.panels.cards.column_cards import card_labels, paint_cards
+from tui.panels.cards.columns import ColumnLayout, involved_nodes, lay_out_columns
+from tui.panels.cards.figures import figure_rows, paint_figures
+from tui.panels.cards.walls import paint_walls
+from tui.panels.messages.lifelines import paint_lifelines, paint_steps
+from tui.panels.messages.step_rows import OPERATION_ROWS, fitted
+from tui.panels.ownership.slice_table import paint_slice_table
+from tui.panels.stages.stage_picture import cards_of, timed_rows
+from tui.pictures.node_box import KEY_MARK
 from tui.scene import Scene
-from tui.screens.overview.cards import card_labels, paint_cards
-from tui.screens.overview.columns import ColumnLayout, lay_out_columns
-from tui.screens.overview.columns_panel import involved_nodes, paint_walls
-from tui.screens.overview.figures import figure_rows, paint_figures
-from tui.screens.overview.lifelines import paint_lifelines, paint_steps
-from tui.screens.overview.stage_panel import cards_of, timed_rows
-from tui.screens.overview.step_rows import OPERATION_ROWS, fitted
-from tui.screens.panels.slice_table import paint_slice_table
 
 WIDTH: Final = 96
 _ROW: Final = Box(0, 0, WIDTH, 1)

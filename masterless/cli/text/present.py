@@ -6,11 +6,11 @@ from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.glyphs import GlyphSet
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.incident_summary import fault_label, headline, summary
 from cluster.observe.wording.layout import format_table, format_time
 from cluster.observe.wording.older_failures import missing_history_texts
+from cluster.util.glyphs import GlyphSet
 from cluster.values.snapshot import RingTable
 from masterless.cli.text.ownership import ownership_table
 from masterless.cli.text.status import table_lines

@@ -8,7 +8,8 @@ from typing import Any
 
 from msgspec.structs import asdict
 
-from cluster.analysis.percentages import format_percent
+from cluster.observe.rings.key_hashes import KEY_HASHES
+from cluster.observe.rings.ring_ranges import owners_of, range_counts_by_node
 from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.data.placement import (
     PartitionLocation,
@@ -28,11 +29,10 @@ from cluster.observe.state.observed import (
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.format import counted
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.rings.key_hashes import KEY_HASHES
-from cluster.observe.view.rings.ring_ranges import owners_of, range_counts_by_node
 from cluster.observe.wording.layout import format_table
 from cluster.observe.wording.small_rings import no_partitions_text
 from cluster.protocol.store.ring import key_hash, partition_of
+from cluster.util.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.observer.observed import ObservedRing
 from cluster.values.snapshot import RingTable

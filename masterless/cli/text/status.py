@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.analysis.percentages import format_percent
 from cluster.observe.details.detail_labels import VERSION_LABEL, display_label
 from cluster.observe.details.node_figures import figure_columns, fitting_columns
 from cluster.observe.health.advice import advice_steps, printed_advice
@@ -22,7 +21,6 @@ from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.state.observed import skipped_text
 from cluster.observe.view.format import FindingSpan, StatusLine, counted, joined
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.text_width import text_width
 from cluster.observe.wording.finding_text import as_listed, describe_finding, uncapitalize
 from cluster.observe.wording.layout import (
     format_table,
@@ -31,6 +29,8 @@ from cluster.observe.wording.layout import (
     wrap_lines,
 )
 from cluster.observe.wording.small_rings import no_partitions_text
+from cluster.util.percentages import format_percent
+from cluster.util.text_width import text_width
 from cluster.values.members import STOPPED
 from cluster.values.observer.findings import STILL_SERVING_PREFIX, Finding
 from cluster.values.observer.observed import SkippedCheck

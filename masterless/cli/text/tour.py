@@ -16,11 +16,11 @@ from cluster.observe.recording.stage_moments import walked_stages
 from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
 from cluster.observe.view.episodes.model import OBSERVATION_US, EpisodeId, episode_id_of
 from cluster.observe.view.format import counted, joined
-from cluster.observe.view.glyphs import SETS, GlyphSet, convert_for_glyph_set
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.incident_summary import fault_label
 from cluster.observe.wording.layout import wrap_lines
 from cluster.observe.wording.stage_text import stage_title
+from cluster.util.glyphs import SETS, GlyphSet, convert_for_glyph_set
 from cluster.values.fault_actions import FaultAction
 from masterless.cli.text.pictures import (
     WIDTH,
@@ -33,7 +33,7 @@ from masterless.cli.text.pictures import (
 )
 from masterless.cli.text.present import member_lines
 from tui.explain.caption.moment import Caption
-from tui.explain.pictures import join_or_drain_picture, stage_picture
+from tui.explain.stage_pictures import join_or_drain_picture, stage_picture
 
 _REPEATED_TERMS: Final[dict[StageName | None, str]] = {
     "back": "gossip",

@@ -10,8 +10,8 @@ from typing import Final
 
 from cluster.observe.details.key_copies import NO_COPIES, KeyCopies
 from cluster.values.members import NodeId
-from tui.draw.cluster_diagram import Arrow, ClusterDiagram
-from tui.screens.panels.cluster_picture.client import WAITING
+from tui.panels.ring.client import WAITING
+from tui.pictures.cluster.diagram import Arrow, ClusterDiagram
 
 TRAVEL_S: Final = 1.3
 """Real time for which the earlier values stay. `page/diagram.css` moves the dots within this time."""

@@ -15,17 +15,17 @@ from cluster.observe.stories.story import CausalTrace
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
-from tui.draw.cluster_diagram import Arrow, ClusterDiagram
 from tui.draw.panel import first_fitting
 from tui.explain.followed import followed_copies, highlighted_key, message_arrows, retained_traces
 from tui.explain.meaning import MarkKind
 from tui.explain.pictured_story import pictured_story
-from tui.explain.pictures import stage_picture
-from tui.explain.pictures.parts import GOSSIP
+from tui.explain.stage_pictures import stage_picture
+from tui.explain.stage_pictures.parts import GOSSIP
 from tui.explain.stages import scene_incident
 from tui.explain.write_steps import Link, Step, is_counted_copy
+from tui.panels.ring.client import latest_operation
+from tui.pictures.cluster.diagram import Arrow, ClusterDiagram
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture.client import latest_operation
 
 _LABEL_COLUMNS: Final = 12
 _REPAIRS: Final[tuple[MarkKind, ...]] = ("followed hint", "followed repair", "followed copy")

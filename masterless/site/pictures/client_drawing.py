@@ -17,7 +17,7 @@ from masterless.site.pictures.geometry import (
 from masterless.site.pictures.message_drawing import arrow_line, travelling_dot
 from masterless.site.pictures.ring_drawing import corner_of_pin
 from masterless.site.pictures.svg import Markup, Point, centred_text, element, rectangle
-from tui.draw.cluster_diagram import ClientBox, ClusterDiagram
+from tui.pictures.cluster.diagram import ClientBox, ClusterDiagram
 
 _WIDTH: Final = 100
 _HEIGHT: Final = 52

@@ -27,9 +27,9 @@ from masterless.site.pictures.geometry import (
 from masterless.site.pictures.message_drawing import draw_messages
 from masterless.site.pictures.ring_drawing import draw_ring
 from masterless.site.pictures.svg import Markup, Point, centred_text, element, rectangle
-from tui.draw.cluster_diagram import ClusterDiagram
-from tui.draw.node_box import NodeBox, StoredValue, with_tombstone_as_note
 from tui.draw.panel import first_fitting
+from tui.pictures.cluster.diagram import ClusterDiagram
+from tui.pictures.node_box import NodeBox, StoredValue, with_tombstone_as_note
 
 HEADING_COLUMNS: Final = 11
 """Characters that fit in a card's header, for the node's name and its caption."""

@@ -11,8 +11,8 @@ from math import cos, hypot, sin, sqrt, tau
 from typing import Final, NamedTuple
 
 from masterless.site.pictures.svg import Point
-from tui.draw.cluster_diagram import ClusterDiagram
-from tui.draw.node_box import NodeBox
+from tui.pictures.cluster.diagram import ClusterDiagram
+from tui.pictures.node_box import NodeBox
 
 SQUARE_SIZE: Final = 420
 BAND_WIDTH: Final = 20

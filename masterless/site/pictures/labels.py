@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from masterless.site.pictures.geometry import CARD_HEIGHT, CARD_WIDTH, CENTRE, NodeLayout
 from masterless.site.pictures.svg import Point, drawn_width
-from tui.draw.cluster_diagram import Arrow
+from tui.pictures.cluster.diagram import Arrow
 
 LABEL_SIZE: Final = 12
 LABEL_WIDTH_MAX: Final = 90

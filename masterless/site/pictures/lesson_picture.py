@@ -7,11 +7,11 @@ from cluster.observe.details.key_detail import format_context
 from cluster.observe.state.masters import architecture_of
 from cluster.values.members import NodeId
 from talk.pictures.lesson_focus import Focus, focus_copy
-from tui.draw.cluster_diagram import ClusterDiagram
-from tui.draw.node_box import NodeBox
 from tui.explain.followed import followed_copies
+from tui.panels.cards.values import stored_value
+from tui.pictures.cluster.diagram import ClusterDiagram
+from tui.pictures.node_box import NodeBox
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture.values import stored_value
 
 
 def focus_diagram(diagram: ClusterDiagram, scene: Scene, focus: Focus) -> ClusterDiagram:

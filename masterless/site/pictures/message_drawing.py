@@ -9,7 +9,7 @@ from typing import Final
 from masterless.site.pictures.geometry import CENTRE, NodeLayout, card_edge
 from masterless.site.pictures.labels import LABEL_SIZE, LABEL_WIDTH_MAX, Curve, place_labels
 from masterless.site.pictures.svg import Markup, Point, centred_text, element
-from tui.draw.cluster_diagram import Arrow
+from tui.pictures.cluster.diagram import Arrow
 
 _REPLY_DISTANCE: Final = 26
 """The distance by which two arrows between the same nodes each leave their common course."""

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from cluster.observe.view.format import counted, joined
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from cluster.values.members import NodeId
 from masterless.site.pictures.geometry import (
     BAND_WIDTH,
@@ -16,9 +16,9 @@ from masterless.site.pictures.geometry import (
     on_ellipse,
 )
 from masterless.site.pictures.svg import Markup, Point, centred_text, element, rectangle
-from tui.draw.cluster_diagram import ClusterDiagram, RingMarker
 from tui.draw.panel import first_fitting
-from tui.draw.ring_band import Arc, ReplicaMark, RingSegment
+from tui.pictures.cluster.diagram import ClusterDiagram, RingMarker
+from tui.pictures.ring.band import Arc, ReplicaMark, RingSegment
 
 _NAMED_SEGMENTS_MAX: Final = 8
 """Number of segments up to which a replica's whole name fits. Smaller segments show its initial."""

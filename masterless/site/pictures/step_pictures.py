@@ -12,10 +12,10 @@ from masterless.site.pictures.arrows import with_story_arrows
 from masterless.site.pictures.figures import Row, designs_figure, table_figure
 from masterless.site.pictures.svg import Markup
 from tui.dashboard.demo.situation import Situation
-from tui.draw.cluster_diagram import Arrow, ClusterDiagram
-from tui.draw.node_box import NodeBox, StoredValue
 from tui.explain.fork_picture import ForkPicture, VersionCard, fork_picture
 from tui.explain.guided_rows import lost_hint_rows
+from tui.pictures.cluster.diagram import Arrow, ClusterDiagram
+from tui.pictures.node_box import NodeBox, StoredValue
 from tui.scene import Scene
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from html import escape
 from typing import Final, NamedTuple
 
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from tui.draw.panel import fit
 
 _CHARACTER_WIDTH: Final = 0.66

@@ -16,8 +16,8 @@ from typing import Final, NamedTuple
 
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
-from tui.scene import Scene
-from tui.screens.large.tiles import paint_centred, paint_tile, supports_half_blocks
+from tui.draw.tiles import paint_centred, paint_tile
+from tui.scene import Scene, supports_half_blocks
 
 DIMMED: Final = "bar.bg"
 ARROW_ROWS: Final = 2

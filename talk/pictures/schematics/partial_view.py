@@ -11,8 +11,8 @@ from typing import Final
 
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
-from tui.scene import Scene
-from tui.screens.large.tiles import paint_tile, supports_half_blocks
+from tui.draw.tiles import paint_tile
+from tui.scene import Scene, supports_half_blocks
 
 _NAMES: Final = (
     ("n617", "n240", "n512", "n733"),

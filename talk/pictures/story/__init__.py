@@ -4,5 +4,5 @@ Each step has one focus, which is a wide arrow and the cards that it changes, or
 else is dim. Blue is the followed answer, amber is a hint or a refusal,
 red is a failure, and white is the current stage. `steps` chooses the messages, `columns` the cards,
 `split` the views of a split, and `picture` arranges them with the ring and the stages.
-`tui.screens.large` paints them.
+The modules named `large_` in `tui.panels` paint them.
 """

@@ -15,16 +15,16 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.explain.pictured_story import PicturedStory
 from tui.explain.write_steps import Step
+from tui.panels.cards.columns import ColumnLayout
+from tui.panels.cards.key_cards import paint_key_cards
+from tui.panels.cards.large_columns import lay_out_story_columns
+from tui.panels.cards.walls import paint_wall
+from tui.panels.messages.large_arrows import paint_rows
+from tui.panels.messages.large_outcome import OUTCOME_ROWS, AnsweredWrite, paint_outcome
+from tui.panels.messages.large_rows import enlarged_rows
+from tui.panels.messages.lifelines import paint_lifelines
+from tui.panels.messages.step_labels import client_x
 from tui.scene import Scene
-from tui.screens.large.arrows import paint_rows
-from tui.screens.large.columns import lay_out_story_columns
-from tui.screens.large.key_cards import paint_key_cards
-from tui.screens.large.outcome import OUTCOME_ROWS, AnsweredWrite, paint_outcome
-from tui.screens.large.rows import enlarged_rows
-from tui.screens.large.walls import paint_wall
-from tui.screens.overview.columns import ColumnLayout
-from tui.screens.overview.lifelines import paint_lifelines
-from tui.screens.overview.step_labels import client_x
 
 _STEP_ROWS: Final = 8
 """Rows that the cards leave for the messages of a write."""

@@ -24,9 +24,9 @@ from talk.pictures.views.wheel import (
 )
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
+from tui.draw.tiles import paint_centred, paint_outline, paint_tile
 from tui.explain.ring_state import ring_state
-from tui.scene import Scene
-from tui.screens.large.tiles import paint_centred, paint_outline, paint_tile, supports_half_blocks
+from tui.scene import Scene, supports_half_blocks
 
 SCORES_WIDTH_MIN: Final = 34
 POINTER_WIDTH: Final = 4

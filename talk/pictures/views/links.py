@@ -5,14 +5,14 @@ from __future__ import annotations
 from itertools import combinations
 from typing import Final
 
-from cluster.observe.view.glyphs import SETS
 from cluster.observe.view.model import ClusterView
+from cluster.util.glyphs import SETS
 from cluster.values.members import MemberState, NodeId
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
-from tui.scene import Scene
-from tui.screens.large.tiles import paint_centred, paint_tile, supports_half_blocks
+from tui.draw.tiles import paint_centred, paint_tile
+from tui.scene import Scene, supports_half_blocks
 
 NODE_WIDTH: Final = 14
 NODE_ROWS: Final = 3

@@ -19,9 +19,9 @@ from talk.pictures.views.sequence import ROOMY_HEIGHT, paint_large_sequence
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
-from tui.scene import Scene
-from tui.screens.large.tiles import paint_tile, supports_half_blocks
-from tui.screens.large.walls import paint_healed_wall, paint_wall
+from tui.draw.tiles import paint_tile
+from tui.panels.cards.walls import paint_healed_wall, paint_wall
+from tui.scene import Scene, supports_half_blocks
 
 _CARD_ROWS: Final = 18
 

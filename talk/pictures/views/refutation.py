@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
-from tui.scene import Scene
-from tui.screens.large.tiles import FILLS, paint_centred, paint_tile, supports_half_blocks
+from tui.draw.tiles import FILLS, paint_centred, paint_tile
+from tui.scene import Scene, supports_half_blocks
 
 COLUMN_WIDTH_MAX: Final = 27
 ARROW_WIDTH: Final = 6

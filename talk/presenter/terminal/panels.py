@@ -8,8 +8,8 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.observe.view.format import counted, format_stopwatch
-from cluster.observe.view.glyphs import GlyphSet
-from cluster.observe.view.text_width import pad_to_width, text_width
+from cluster.util.glyphs import GlyphSet
+from cluster.util.text_width import pad_to_width, text_width
 from talk.deck.notes import split_speech_and_key_presses
 from talk.presenter.key_presses import KEY_ROLE, wrap_note
 from talk.presenter.model import (
@@ -24,8 +24,8 @@ from talk.presenter.model import (
 from talk.stage.claims import ASCII_MARKS, MARKS, ROLES
 from tui.draw.frame import Frame, NextRow, StyledText
 from tui.draw.panel import fit
+from tui.draw.tiles import TextAndStyle
 from tui.draw.wrapping import wrap
-from tui.screens.large.tiles import TextAndStyle
 
 LATE_S: Final = 120
 """Seconds behind schedule above which the delay is displayed as an error instead of a warning."""

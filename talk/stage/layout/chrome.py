@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.observe.view.format import format_stopwatch
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from talk.deck.model import Slide, StyledRun
 from talk.pictures.slide import BEAM_LABEL, MODEL_LABEL, is_replay
 from talk.stage.layout.lines import (
@@ -23,8 +23,9 @@ from talk.stage.layout.lines import (
 from talk.stage.layout.scene import SlideScene
 from tui.draw.frame import Frame, NextColumn, NextRow, StyledText
 from tui.draw.panel import Box, first_fitting, fit
+from tui.draw.tiles import paint_centred
 from tui.draw.wrapping import SpanCursor
-from tui.screens.large.tiles import paint_centred, supports_half_blocks
+from tui.scene import supports_half_blocks
 
 LEFT: Final = 3
 """Width of the left and the right margin, in columns."""

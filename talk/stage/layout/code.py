@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from talk.deck.advice import Advice
 from talk.deck.model import Block, line_text
 from talk.pictures.code import highlight_syntax

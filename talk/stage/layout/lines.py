@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from talk.deck.model import Style, StyledRun
 from tui.draw.frame import CellStyle, Frame, NextRow, intern_style
 from tui.draw.wrapping import wrap_words

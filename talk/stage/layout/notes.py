@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from talk.deck.notes import passage_after, passages, step_count
 from talk.stage.layout.chrome import FOOT, LEFT, ROOMY
 from talk.stage.layout.scene import SlideScene

@@ -14,7 +14,7 @@ from typing import Final
 
 from cluster.config import SECOND
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.text_width import text_width, to_cells
+from cluster.util.text_width import text_width, to_cells
 from talk.deck.lint import LintWarning
 from talk.deck.model import Block, Diagram, Say, Slide, diagrams_of, line_text
 from talk.stage.claims import ClaimResult

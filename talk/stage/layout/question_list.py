@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from talk.deck.model import Slide
 from talk.deck.titles import slide_title
 from tui.draw.frame import Frame

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.observe.view.text_width import pad_to_width, text_width
+from cluster.util.text_width import pad_to_width, text_width
 from talk.deck.model import DeckClaim, Predicate
 from talk.pictures.bars import BEAM_ROLE, MODEL_ROLE, Bar
 from talk.pictures.slide import shows_claim_values

@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from talk.deck.model import Block
 from talk.stage.layout.lines import Line, Span, blank_lines, line_width, wrap
 from tui.draw.frame import CellStyle

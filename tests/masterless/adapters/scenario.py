@@ -23,7 +23,7 @@ from cluster.observe.wording.finding_text import describe_finding
 from cluster.values.observer.findings import Finding
 from masterless.cli.text.status_report import Status
 from tui.scene import Scene
-from tui.screens.overview import screen as home
+from tui.tabs.overview import screen as home
 
 
 def reschedule(

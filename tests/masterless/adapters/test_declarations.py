@@ -28,7 +28,7 @@ from cluster.values.snapshot import EngineInfo, RingTable, SystemTraits
 from tests.masterless.adapters.tables import TABLES
 from tests.tui.observed_cluster import NAMES, TEMPLATE, A, B, C, ObservedCluster, even_layout
 from tui.explain.stages import stage_texts, stage_titles
-from tui.screens.ring.key_lookup import _key_lookup_steps
+from tui.panels.ring.key_lookup import _key_lookup_steps
 
 ADAPTERS = sorted({engine.adapter for engine in ENGINES.values()})
 RECORDED = ("cassandra", "couchdb", "erlang", "etcd", "redis", "serf")

@@ -28,7 +28,7 @@ from masterless.mix.timeline import Timeline, TimelineEvent
 from tests.tui.story import START
 from tui.keymap import node_to_restart
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 A, B, C = NAMES = tuple(NodeId(f"n{number}@127.0.0.1") for number in (1, 2, 3))
 EVERY_US = 250_000

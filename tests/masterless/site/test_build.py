@@ -40,7 +40,7 @@ def test_the_page_imports_no_package_that_the_browser_lacks() -> None:
 import importlib, sys
 sys.modules.update(dict.fromkeys(sys.argv[1:]))
 from masterless.site.precompile import LAZY_MODULES
-from tui.screens.registry import PAINTERS
+from tui.tabs.registry import PAINTERS
 for name in ("masterless.site.browser", *PAINTERS.values(), *LAZY_MODULES):
     importlib.import_module(name)
 """

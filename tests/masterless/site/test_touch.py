@@ -17,8 +17,8 @@ from masterless.site.pictures.diagram import diagram_to_svg
 from tests.masterless.site.hosting import PATIENCE_S, serve
 from tests.masterless.site.phone import IS_UNCOVERED, PHONE, SIDEWAYS
 from tests.support.chromium import NEEDS_CHROMIUM, Page, chromium
-from tui.draw.cluster_diagram import Arrow, ClusterDiagram
-from tui.draw.node_box import NodeBox
+from tui.pictures.cluster.diagram import Arrow, ClusterDiagram
+from tui.pictures.node_box import NodeBox
 
 pytestmark = [NEEDS_CHROMIUM, pytest.mark.slow, pytest.mark.real]
 FAKE_TERMINAL = """

@@ -32,7 +32,7 @@ from tests.cluster.runtime.http_api.certificates import HOSTNAME, IP, Authority
 from tests.compat.release_nodes import Nodes, nodes_in
 from tests.compat.support import ROOT, masterless, wait_until
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -29,12 +29,12 @@ from tests.system.truth.judges.headline_checks import (
 )
 from tests.system.truth.outputs import Outputs, banner_of, node_regions
 from tui.draw.frame import Frame, style_by_id
-from tui.explain.pictures import stage_picture
+from tui.explain.filtering import filtered_nodes
+from tui.explain.stage_pictures import stage_picture
+from tui.explain.stage_selection import drawn_stage_index
 from tui.explain.stages import displayed_incident
+from tui.panels.cards.pictured_nodes import snapshot_nodes
 from tui.scene import has_stage_pictures
-from tui.screens.overview.pictured_nodes import snapshot_nodes
-from tui.screens.panels.parts import filtered_nodes
-from tui.screens.recovery.stage_selection import drawn_stage_index
 
 Contradictions = Iterator[str]
 

@@ -15,7 +15,6 @@ from cluster.observe.recording.history import read_history
 from cluster.observe.recording.timeline import FactTimeline
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.names import TAB_DIGITS
-from cluster.observe.view.stepping import StepModeView
 from cluster.sim.stepping.steps import StepState
 from cluster.values.members import NodeId
 from masterless.cli.text.incident_report import incident_report
@@ -24,7 +23,8 @@ from masterless.cli.text.status import status_text, summary_lines
 from masterless.cli.text.status_report import build_status
 from tui.draw.frame import Frame
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.step_mode import StepModeView
+from tui.tabs.registry import paint_screen
 
 SIZES: Final = ((120, 36), (80, 24))
 _STATE_ROW: Final = re.compile("│ ?state  ")

@@ -24,7 +24,7 @@ from masterless.cli.text.status import with_applicable_advice
 from masterless.cli.text.status_report import build_status
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
 

@@ -13,7 +13,7 @@ from cluster.protocol.node_problems import knows_of_alarm
 from tests.system.truth.drill.cluster import DrillCluster, Vantage
 from tests.system.truth.judges.advice_checks import advice_errors, printed_actions
 from tests.system.truth.runs.late_observer import Schedule
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 
 pytestmark = pytest.mark.slow
 ALL = Vantage("all")

@@ -9,7 +9,7 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import FactsLost, SnapshotTaken
 from cluster.facts.observer import WindowClosed
 from tests.system.truth.runs.delivery import StreamedCluster
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 
 pytestmark = pytest.mark.slow
 

@@ -14,7 +14,7 @@ from cluster.protocol.inputs import ForgetCommand
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tui.explain.forecast import RECONNECTED, upcoming_events
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
 

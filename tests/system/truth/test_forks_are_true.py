@@ -22,7 +22,7 @@ from tests.system.truth.judges.fork_checks import (
 from tests.system.truth.runs.polled_copies import INTERVAL_US, REPLICATION_US
 from tui.dashboard.key_tab.key_inspector import KeyInspector
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 SIZES = (80, 24), (120, 36)
 

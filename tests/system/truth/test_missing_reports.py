@@ -16,7 +16,7 @@ from tests.system.truth.runs.delivery import Delivery, StreamedCluster
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import pictured_story
-from tui.explain.pictures import stage_picture
+from tui.explain.stage_pictures import stage_picture
 
 pytestmark = pytest.mark.slow
 

@@ -29,7 +29,7 @@ from tests.system.truth.runs.wiretap import Wiretap, values_of
 from tui.explain.claims import check_guarantees
 from tui.explain.stale_reads import annotate_stale_read
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
 

@@ -26,7 +26,7 @@ from masterless.cli.text.status_report import build_status
 from tests.system.truth.runs.delivery import StreamedCluster
 from tests.system.truth.runs.late_observer import LateObserver, Schedule, Step
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 
 def restarts(*names: str) -> list[Step]:

@@ -25,7 +25,7 @@ from masterless.cli.text.incidents import (
 from tests.system.truth.runs.delivery import StreamedCluster
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
 

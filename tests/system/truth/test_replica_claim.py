@@ -24,7 +24,7 @@ from cluster.sim.simulator import World
 from cluster.values.key_requests import KeyRequest
 from tests.system.truth.runs.delivery import StreamedCluster
 from tests.tui.dashboard.obedient_reader import ReaderRun, speed_up
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 
 IN_FLIGHT_US = SECOND
 """Age from which the judge expects a write on every owner."""

@@ -12,7 +12,7 @@ from cluster.facts.node import FaultHealed, FaultInjected
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.view.model import LAB, ClusterView
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 
 REPAIRS = {"kill": "start", "pause": "resume"}
 

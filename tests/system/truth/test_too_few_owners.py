@@ -11,7 +11,7 @@ from cluster.observe.state.data.placement import Health
 from cluster.protocol.inputs import DrainCommand, ForgetCommand, LeaveCommand
 from tests.system.truth.runs.late_observer import WHOLE_HISTORY, LateObserver, Schedule
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
 

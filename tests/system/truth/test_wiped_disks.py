@@ -21,7 +21,7 @@ from tests.system.truth.runs.scenarios import Scenario
 from tui.explain.claims import check_read_write_guarantees
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 N3 = NodeId("n3")
 WIPE = ("wipe n3", 1, "start n3", 3)

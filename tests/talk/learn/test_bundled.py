@@ -13,13 +13,13 @@ from msgspec.structs import replace
 from cluster.config import SECOND, TEACHING_PARTITIONS, RingConfig
 from cluster.observe.view.followed_key import FollowedKey
 from cluster.observe.view.key_operation import KeyOperation
-from cluster.observe.view.text_width import text_width
 from cluster.protocol.store.ring import (
     build_ring,
     load_limit,
     partition_of,
     rendezvous_score_percent,
 )
+from cluster.util.text_width import text_width
 from cluster.values.members import NodeId
 from talk.deck.model import Diagram, line_text
 from talk.learn.backends import SimulatedLessonBackend
@@ -34,11 +34,11 @@ from talk.learn.state import LessonState, StepOutcome
 from talk.pictures.slide import DiagramData
 from tests.talk.learn.support import short_lesson
 from tui.draw.frame import Frame
-from tui.draw.node_layout import overlaps_any
 from tui.draw.panel import Box
 from tui.help.manual_pages import page_files
+from tui.panels.external.picture import paint_cluster_panel
+from tui.pictures.cluster.node_layout import overlaps_any
 from tui.scene import Scene
-from tui.screens.external.picture import paint_cluster_panel
 
 LESSONS = open_lessons()
 

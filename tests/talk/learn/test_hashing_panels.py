@@ -7,8 +7,8 @@ import re
 import pytest
 
 from talk.learn.hashing_panels import paint_hashing_panel
-from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import QUIET, view_at
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.scene import Scene

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from cluster.experiments.overlay.simulation import record_broadcast_traces
-from cluster.observe.view.glyphs import SETS
 from cluster.observe.view.model import ClusterView
+from cluster.util.glyphs import SETS
 from talk.deck.model import Diagram
 from talk.deck.vocabulary import LIVES, WAVES
 from talk.pictures.animations import KIND, AnimationPlayer

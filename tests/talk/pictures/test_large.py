@@ -32,8 +32,8 @@ from tests.tui.story import (
     scene_at,
 )
 from tui.draw.frame import Frame, style_by_id
+from tui.panels.room_tiles import paint_room_tiles
 from tui.scene import Scene
-from tui.screens.large.rooms import paint_room_tiles
 
 
 def on(frame: Frame, background: str) -> str:

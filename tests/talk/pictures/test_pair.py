@@ -17,7 +17,7 @@ from talk.pictures.pair import paint_experiment
 from talk.pictures.slide import DiagramData, render_diagram
 from tests.tui.picture import assert_golden, assert_known_roles
 from tui.draw.big_font import render_large_text
-from tui.draw.pair_picture import comparable_metrics, unpaired_metrics
+from tui.pictures.pair import comparable_metrics, unpaired_metrics
 from tui.scene import Scene
 
 SHOWN = ("two-masters", "one-token", "per-subscriber")

@@ -16,8 +16,8 @@ from talk.pictures.slide import DiagramData, data_source_label, render_diagram
 from tests.talk.deck.writing import fenced, read
 from tests.tui.picture import assert_known_roles
 from tui.draw.frame import Frame, style_by_id
+from tui.draw.tiles import MASTER_FILL
 from tui.scene import Scene
-from tui.screens.large.tiles import MASTER_FILL
 
 PARTS = ("Basis", "Start", "Challenges", "Evolution", "Today", "Next", "Questions")
 

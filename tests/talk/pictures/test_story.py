@@ -19,8 +19,8 @@ from tests.talk.deck.writing import fenced, read
 from tests.talk.pictures.slide_steps import SEED, body_text, steps_of, text_on_fill
 from tests.tui.picture import assert_known_roles
 from tui.draw.frame import style_by_id
-from tui.explain.pictures import hints
-from tui.explain.pictures.key_repairs import KeyRepairs
+from tui.explain.stage_pictures import hints
+from tui.explain.stage_pictures.key_repairs import KeyRepairs
 
 MASTER, SPLIT, RECOVERY = "Put one node in charge", "Two masters", "A node that was down"
 QUORUM, KEPT = "Don't say", "Without a master"

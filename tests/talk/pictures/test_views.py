@@ -19,8 +19,8 @@ from talk.stage.painting import SlideScene, paint_slide
 from tests.talk.pictures.slide_steps import RECOVERY, WRITE, body_text, steps_of
 from tests.talk.pictures.wheel_labels import wheel_labels
 from tests.tui.narrator import names, table
-from tests.tui.screens.ring_scenes import cluster_of
-from tui.screens.panels.cluster_picture.description import describe_cluster
+from tests.tui.tabs.ring_scenes import cluster_of
+from tui.panels.ring.description import describe_cluster
 
 PROBE = "No reply?"
 STANDBY, MAJORITY, MASTERLESS = "Two masters", "In a netsplit, the minority", "CP or AP?"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from talk.presenter.key_presses import KEY_ROLE, split_speech_and_key_presses, wrap_note
 
 

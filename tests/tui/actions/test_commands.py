@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from cluster.observe.view.glyphs import SETS
+from cluster.util.glyphs import SETS
 from cluster.values.fault_actions import FaultAction
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId

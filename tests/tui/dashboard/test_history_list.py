@@ -11,8 +11,8 @@ from cluster.facts.observer import ProcessObserved
 from cluster.observe.view.trouble import TroubleRow
 from cluster.sim.interactive.commands import SimCommand
 from tests.tui.headless import COLOUR
-from tests.tui.screens.overview.inspected import DISK_TEXT, alarm_row, with_history
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.inspected import DISK_TEXT, alarm_row, with_history
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.dashboard.dashboard import Dashboard
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.frame_widget import FrameView
@@ -22,8 +22,8 @@ from tui.draw.frame import Frame
 from tui.draw.themes import initial_appearance
 from tui.explain.stages import displayed_incident
 from tui.keymap import BOUND
+from tui.panels.history import RowKey
 from tui.scene import Scene
-from tui.screens.overview.history_panel import RowKey
 
 pytestmark = pytest.mark.slow
 

@@ -16,7 +16,7 @@ from tests.tui.dashboard.simulated_user import FIVE_NODES, SimulatedUser, simula
 from tests.tui.headless import see
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 KEY = "cart"
 """Its replicas are n1, n2 and n5 in a cluster of five nodes."""

@@ -9,10 +9,9 @@ from textual.pilot import Pilot
 
 from cluster.observe.fold.fold import fold
 from cluster.observe.state.data.placement import Health
-from cluster.observe.view.glyphs import SETS, GlyphSet
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.stepping import StepModeView
+from cluster.util.glyphs import SETS, GlyphSet
 from tests.cluster.sim.stepping.support import play, stepping
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster, shown
 from tests.tui.picture import target_at
@@ -24,11 +23,12 @@ from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.menu import ALL_GROUPS
 from tui.dashboard.options import DashboardOptions
 from tui.draw.frame import Frame
-from tui.draw.ring_band import RingGeometry, draw_ring
+from tui.panels.ring.summary import health_arc
+from tui.pictures.ring.band import RingGeometry, draw_ring
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture.summary import health_arc
-from tui.screens.registry import paint_screen
-from tui.screens.sheets.action_menu import paint_prompt_buttons
+from tui.sheets.action_menu import paint_prompt_buttons
+from tui.step_mode import StepModeView
+from tui.tabs.registry import paint_screen
 
 
 class AcceptingStore:

@@ -11,7 +11,7 @@ from typing import get_args
 import pytest
 
 from cluster.observe.view.names import ScreenName
-from tui.screens.registry import PAINTERS
+from tui.tabs.registry import PAINTERS
 
 READS_ALL = """
 import asyncio, sys

@@ -25,7 +25,7 @@ from tests.tui.picture import assert_known_roles
 from tui.dashboard import rerun_player
 from tui.explain.rerun import plan_rerun, rerun_refusal, row_of
 from tui.scene import RerunState, Scene
-from tui.screens.compare.rerun import paint_rerun
+from tui.sheets.rerun import paint_rerun
 
 QUIET = replace(FIVE_NODES, answers_per_s=0)
 RUNS = 5

@@ -16,7 +16,7 @@ from cluster.runtime import clock
 from cluster.sim.interactive.commands import SimCommand
 from tests.system.truth.runs.delivery import StreamedCluster
 from tests.tui.headless import COLOUR
-from tests.tui.screens.overview.simulated import SimulatedCluster, cards
+from tests.tui.tabs.overview.simulated import SimulatedCluster, cards
 from tui.dashboard.dashboard import Dashboard
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.frame_widget import FrameView
@@ -25,9 +25,9 @@ from tui.draw.frame import Frame
 from tui.draw.themes import initial_appearance
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import pictured_story
+from tui.explain.stage_selection import STAGE_TARGET
 from tui.keymap import BOUND
 from tui.scene import Scene
-from tui.screens.recovery.stage_selection import STAGE_TARGET
 
 DETECTION = ["silent", "suspected", "dead"]
 RETURN = ["back", "returned", "trees clean", "one view"]

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from cluster.config import ArchitectureName
 from cluster.observe.fold.fold import fold
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.stepping import StepModeView
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.links import MAY_DIFFER, parse_link, replay_notice_text
 from tests.cluster.sim.stepping.support import play, stepping
@@ -27,7 +26,8 @@ from tui.dashboard.feed import FactSink, FactSource
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.simulated_source import SimSource
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.step_mode import StepModeView
+from tui.tabs.registry import paint_screen
 
 
 def test_commands_are_offered_only_in_a_simulation() -> None:

@@ -9,7 +9,7 @@ from tests.system.truth.runs.curious_user import SteppedSource
 from tests.tui.dashboard.simulated_user import FIVE_NODES, SimulatedUser, simulated_user
 from tests.tui.headless import see
 from tui.dashboard.simulated_source import SimSource
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
 

@@ -11,16 +11,16 @@ from msgspec.structs import replace
 from rich.cells import cell_len
 
 from cluster.observe.view.key_operation import KeyOperation
-from cluster.observe.view.text_width import char_width, is_narrow
+from cluster.util.text_width import char_width, is_narrow
 from cluster.values.members import NodeId
 from tests.tui.draw.every_screen import SCREENS, SIZES, paint, scenes
+from tui.chrome.prompt import paint_input
 from tui.draw.frame import Frame
 from tui.draw.panel import fit
 from tui.draw.svg import text_runs
 from tui.draw.themes import Theme
 from tui.draw.wrapping import wrap
 from tui.line_editor import TypedLine
-from tui.screens.chrome.prompt import paint_input
 
 ACCENTED = "e\N{COMBINING ACUTE ACCENT}"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from tui.draw.wrapping import fit_sentence, wrap, wrap_words
 from tui.explain.ring_state import shorten
 

@@ -12,16 +12,16 @@ from cluster.config import MS, SECOND
 from cluster.facts.envelope import Fact
 from cluster.facts.observer import CopyObserved
 from cluster.observe.fold.fold import fold
-from tests.tui.screens.overview.layout_checks import Drawing
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.layout_checks import Drawing
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.explain.active_faults import leading_link_episode
 from tui.explain.chapters import current_chapter
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import PicturedStory, pictured_story
-from tui.explain.pictures import stage_picture
+from tui.explain.stage_pictures import stage_picture
 from tui.explain.write_steps import Step
 from tui.scene import Scene
-from tui.screens.overview.screen import paint
+from tui.tabs.overview.screen import paint
 
 FRAME_US = 500 * MS
 

@@ -21,7 +21,7 @@ from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.runs.controlled_run import ControlledRun
 from tests.tui.dashboard.simulated_user import simulated_user
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.actions.available import available_offers, submenu_offers
 from tui.actions.commands import PressKey, parse_command
 from tui.actions.model import OpenSubmenu
@@ -29,7 +29,7 @@ from tui.explain.enlarged_story import enlarged_story
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import PicturedStory, pictured_story
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
 

@@ -17,7 +17,7 @@ from cluster.config import SECOND
 from cluster.sim.interactive.session import WatchSession
 from tests.support.idle_clock import run_on_idle_clock
 from tests.tui.dashboard.obedient_reader import ReaderRun, speed_up, strip_rows
-from tests.tui.screens.overview.reading_time import CHARACTERS_PER_SECOND
+from tests.tui.tabs.overview.reading_time import CHARACTERS_PER_SECOND
 from tui.draw.frame import Frame
 from tui.export.files import render_animated_svg
 from tui.scene import Scene

@@ -14,7 +14,7 @@ from tui.draw.frame import Frame
 from tui.help.manual_pages import page_files
 from tui.help.terms import TERM_NAMES, TERMS, look_up, suggest_similar_terms
 from tui.scene import Scene
-from tui.screens.sheets.term_sheet import paint_glossary_popup
+from tui.sheets.term_sheet import paint_glossary_popup
 
 
 def sheet(word: str, width: int = 80, height: int = 24) -> str:

@@ -13,7 +13,7 @@ import pytest
 from cluster.observe.view.names import SCREEN_TITLES
 from tests.support.chromium import NEEDS_CHROMIUM, Browser, Page, chromium
 from tests.tui.web.served_dashboard import Pages, served
-from tui.screens.chrome.layout import TIMELINE_MIN_HEIGHT
+from tui.chrome.layout import TIMELINE_MIN_HEIGHT
 from tui.web.options import TOKEN_REQUIRED_NOTICE
 
 pytestmark = [NEEDS_CHROMIUM, pytest.mark.real]

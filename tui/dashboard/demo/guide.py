@@ -12,6 +12,7 @@ from cluster.observe.state.incident_accounts import unresolved_incidents
 from cluster.observe.view.names import Action
 from cluster.values.members import NodeId
 from tui.actions.model import OfferCommand, StartExperiment
+from tui.chrome.guide_strip import GUIDED_MIN
 from tui.dashboard.actions import FaultQueue
 from tui.dashboard.demo.model import Step
 from tui.dashboard.demo.narration import is_guiding, narrate
@@ -21,7 +22,6 @@ from tui.dashboard.demo.situation import Situation, needed_repairs
 from tui.dashboard.demo.steps import needs_another_key, next_step, victim_of
 from tui.dashboard.state import DashboardState
 from tui.scene import Scene
-from tui.screens.panels.guide_strip import GUIDED_MIN
 
 _NO_PATH: Final = "No step is offered here."
 _NOTHING_TO_DO: Final = "There is no step to perform now."

@@ -14,8 +14,8 @@ from cluster.observe.wording.incident_summary import outage_and_recovery_us, rec
 from tui.dashboard.demo.progress import Run
 from tui.dashboard.demo.situation import needed_repairs
 from tui.explain.stages import recent_incident
+from tui.panels.stages.outcome import audit_after
 from tui.scene import Scene
-from tui.screens.recovery.outcome import audit_after
 
 _AUDIT_PASSED: Final = "A spot check found no lost write."
 

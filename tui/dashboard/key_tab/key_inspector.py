@@ -47,9 +47,9 @@ from cluster.values.key_names import escape_key, is_text
 from cluster.values.members import Address, NodeId
 from cluster.values.replicas import ReplicaJson
 from tui.dashboard.key_tab.key_browser import KeyBrowser, ListKeys
+from tui.explain.followed_process import adjacent_item
 from tui.line_editor import ENTERS, TypedLine, apply_edit_key, insert_text
 from tui.scene import Scene
-from tui.screens.external.following import adjacent_item
 
 ROUND_S: Final = 1.0
 """Seconds between two rounds."""

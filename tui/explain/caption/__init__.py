@@ -3,14 +3,14 @@
 A rule looks at the `Moment`, which holds the same copies, node states and operation as the picture,
 and returns a caption or None. `_RULES` lists the rules by urgency, and the first caption is shown.
 The demo writes every six seconds, so a caption has about 100 characters at most, and no rule describes
-a state that normally lasts under a second. The picture of a recovery stage has its own caption (`tui.explain.pictures`).
+a state that normally lasts under a second. The picture of a recovery stage has its own caption (`tui.explain.stage_pictures`).
 
 To add a caption:
 
 1. Write a rule in this package. `Moment.drawn` is the operation above the caption, which can have
    another key than the cards.
-2. Give the caption two sentences and one term, which `tui/screens/glossary/` must define.
-   `tests/tui/screens/overview/test_reading_time.py` measures whether it can be read.
+2. Give the caption two sentences and one term, which `tui/glossary/` must define.
+   `tests/tui/tabs/overview/test_reading_time.py` measures whether it can be read.
 3. State each node, number and value of the sentences with `Caption.stating` or `Caption.about`.
    They form the caption's `Meaning`, which `tests/system/truth/screens/test_pictures_are_true.py`
    compares with the simulator's packets and disks.

@@ -23,7 +23,7 @@ from tui.explain.caption.moment import (
     with_same_values,
 )
 from tui.explain.meaning import Meaning
-from tui.explain.pictures.key_repairs import READ_REPAIRS
+from tui.explain.stage_pictures.key_repairs import READ_REPAIRS
 
 _TERM: Final = "checksum"
 _USUAL_REPAIR_US: Final = 2 * SECOND

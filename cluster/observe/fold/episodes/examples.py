@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND
 from cluster.facts.envelope import Fact
 from cluster.facts.node import HintStored, MessageReceived, MessageSent, ProbeMissed
+from cluster.facts.pack import pack_facts
 from cluster.observe.details.key_copies import known_values
 from cluster.observe.details.key_writes import key_writes
 from cluster.observe.details.short_values import shortened
@@ -25,7 +26,6 @@ from cluster.observe.stories.story import (
 from cluster.observe.stories.trace_index import TraceIndex
 from cluster.observe.view.episodes.model import Episode, Report, WriteExample
 from cluster.observe.view.followed_key import FollowedKey, TracedWrite
-from cluster.observe.view.pack import pack_facts
 from cluster.values.members import NodeId
 
 IndexSince = Callable[[int], TraceIndex]

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, Literal, NamedTuple
 
-from cluster.analysis.percentages import format_percent
 from cluster.config import SECOND
 from cluster.observe.health.refusals import (
     SPAN_US,
@@ -30,7 +29,8 @@ from cluster.observe.state.nodes.request_failures import member_failures
 from cluster.observe.state.nodes.service import has_wrong_options, is_waiting_to_join
 from cluster.observe.state.system import is_inspected
 from cluster.observe.view.format import counted, joined, singular_or_plural
-from cluster.observe.view.memo import IdentityCache
+from cluster.util.memo import IdentityCache
+from cluster.util.percentages import format_percent
 from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding

@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from cluster.analysis.percentages import format_percent
 from cluster.client.failure_table import has_responded
 from cluster.observe.health.rule import Rule, family
 from cluster.observe.health.statements import drop_none, info_finding
@@ -33,6 +32,7 @@ from cluster.observe.view.format import counted, joined, singular_or_plural, wit
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.view.request_failures import nodes_by_cause
 from cluster.observe.wording.finding_text import uncapitalize
+from cluster.util.percentages import format_percent
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.evidence import Evidence, Replica
 from cluster.values.observer.findings import OUT_OF_REACH, Finding

@@ -27,10 +27,10 @@ from cluster.observe.state.nodes.agreement import (
     split_sides,
 )
 from cluster.observe.view.format import counted, duration, joined
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.rooms import RoomInstance, RoomsRecovery, RoomView
 from cluster.observe.wording.event_log import recovery_time_text
+from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 

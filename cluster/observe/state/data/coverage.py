@@ -11,8 +11,8 @@ from cluster.observe.state.data.losses import has_restarted_empty, reported_empt
 from cluster.observe.state.nodes.agreement import MemberViews, NodeGroups, is_live
 from cluster.observe.state.nodes.service import accepts_requests, has_wrong_options
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.util.memo import IdentityCache
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
 

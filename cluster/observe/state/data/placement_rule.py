@@ -12,7 +12,6 @@ from cluster.config import RingConfig
 from cluster.observe.state.data.placement import locate_partition, partitions_by_node
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.store.ring import (
     count_better_partitions,
@@ -20,6 +19,7 @@ from cluster.protocol.store.ring import (
     members_by_score,
     rendezvous_score_percent,
 )
+from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 

@@ -33,8 +33,8 @@ from cluster.analysis.incidents.sides import (
     groups_after_cuts,
 )
 from cluster.config import DEMO, TimeUs
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import Belief, ClusterView, NodeView
+from cluster.util.memo import IdentityCache
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId
 

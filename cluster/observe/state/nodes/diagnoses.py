@@ -15,10 +15,10 @@ from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
 from cluster.observe.state.nodes.liveness import liveness
 from cluster.observe.state.nodes.service import Drained, service_of
 from cluster.observe.state.system import engine_info, is_inspected
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.protocol.node_problems import is_disk_hung
 from cluster.runtime.http_api.http_client import HANGS, REFUSES
+from cluster.util.memo import IdentityCache
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RECENT_US
 

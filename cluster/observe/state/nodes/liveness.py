@@ -14,9 +14,9 @@ from cluster.analysis.incidents.model import Incident
 from cluster.observe.state.nodes.agreement import is_live, member_agreement
 from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.state.system import has_left, is_inspected
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView, is_stopped_for_launcher
 from cluster.runtime.http_api.http_client import HANGS, REFUSES
+from cluster.util.memo import IdentityCache
 from cluster.values.fault_actions import FaultAction, exited_node_refusal
 from cluster.values.members import MemberState, NodeId
 

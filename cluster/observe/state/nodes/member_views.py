@@ -6,8 +6,8 @@ from collections import Counter
 from typing import Final
 
 from cluster.observe.state.nodes.agreement import MemberOpinion, MemberViews
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
+from cluster.util.memo import IdentityCache
 from cluster.values.members import MemberState, NodeId
 
 _MATCHING: Final = IdentityCache[dict[NodeId, int]](8)

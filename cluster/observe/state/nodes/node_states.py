@@ -27,10 +27,10 @@ from cluster.observe.state.nodes.stability import unstable_nodes
 from cluster.observe.state.observed import out_of_service_nodes
 from cluster.observe.state.requirements import outdated_replicas
 from cluster.observe.state.system import causes_by_node, dead_node_label, traits_of, unready_nodes
-from cluster.observe.view.glyphs import SETS, GlyphSet
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.runtime.http_api.http_client import HANGS
+from cluster.util.glyphs import SETS, GlyphSet
+from cluster.util.memo import IdentityCache
 from cluster.values.members import STOPPED, MemberState, NodeId
 from cluster.values.observer.evidence import Replica
 

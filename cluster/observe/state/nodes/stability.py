@@ -27,8 +27,8 @@ from cluster.observe.state.data.coverage import has_left
 from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.sides import last_heal_at
 from cluster.observe.state.system import is_inspected
-from cluster.observe.view.memo import IdentityCache
 from cluster.observe.view.model import ClusterView
+from cluster.util.memo import IdentityCache
 from cluster.values.link_evidence import ENTRIES_MAX, GAP_US, LostProbe
 from cluster.values.members import NodeId, natural_sort_key
 

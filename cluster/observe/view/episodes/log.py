@@ -9,9 +9,9 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
+from cluster.facts.pack import LEVEL, DamagedError, decompress_bounded
 from cluster.observe.view.episodes.link_faults import LinkEpisode
 from cluster.observe.view.episodes.model import Episode, EpisodeId
-from cluster.observe.view.pack import LEVEL, DamagedError, decompress_bounded
 from cluster.util.undecodable import UNDECODABLE
 
 _UNPACKED_BYTES_MAX: Final = 16 * 1_048_576

@@ -148,7 +148,7 @@ class WriteExample(Struct, frozen=True, array_like=True, gc=False):
     began: int
     value: str
     facts: bytes
-    """The write's facts, in the format of `cluster.observe.view.pack`."""
+    """The write's facts, in the format of `cluster.facts.pack`."""
 
 
 class NodeSnapshot(Struct, frozen=True, array_like=True, gc=False):

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Set
 from typing import Final
 
-from cluster.observe.view.rings.phash2 import LIBRING_RANGE
-from cluster.observe.view.rings.ring_ranges import build_layout
+from cluster.observe.rings.phash2 import LIBRING_RANGE
+from cluster.observe.rings.ring_ranges import build_layout
 from cluster.values.members import NodeId
 from cluster.values.observer.observed import RingLayout, RingTerms
 from masterless.adapters.erlang.dist.terms import Atom, Term

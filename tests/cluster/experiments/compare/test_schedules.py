@@ -23,7 +23,7 @@ from cluster.experiments.compare.schedules import (
 from cluster.experiments.compare.simulated import ComparisonJob, evaluate_run, run_simulation
 from cluster.sim.simulator import RandomStreams
 from cluster.values.members import NOBODY, NodeId
-from tui.screens.compare.conclusion import outage_text
+from tui.explain.compare_conclusion import outage_text
 
 
 @pytest.mark.parametrize("name", SCHEDULES)

@@ -28,7 +28,7 @@ from cluster.values.replicas import ReplicaJson, SiblingJson
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import DEAD, MS, SECOND, Teller, opening, scene_at
 from tui.scene import Scene
-from tui.screens.keys.screen import paint
+from tui.tabs.keys.screen import paint
 
 KEY = "room:7/a1"
 N1, N4, N5 = NodeId("n1"), NodeId("n4"), NodeId("n5")

@@ -17,7 +17,7 @@ from cluster.values.observer.findings import OUT_OF_REACH, Finding
 from cluster.values.snapshot import EngineInfo
 from masterless.adapters.redis.adapter import RedisAdapter
 from tui.scene import Scene
-from tui.screens.metrics.plot_contents import build_charts
+from tui.tabs.metrics.plot_contents import build_charts
 
 POLL_US = 450_000
 NAMES = [NodeId(name) for name in ("r1", "r2", "r3")]

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.observe.details.short_values import shortened, sibling_texts
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 
 
 @given(st.lists(st.text("ab鍵", max_size=24), max_size=8, unique=True), st.integers(4, 16))

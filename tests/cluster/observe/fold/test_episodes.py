@@ -27,7 +27,7 @@ from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
-from tui.explain.pictures import stage_picture
+from tui.explain.stage_pictures import stage_picture
 
 EPISODE = Episode(EpisodeId("failure", NodeId("n0"), 1))
 

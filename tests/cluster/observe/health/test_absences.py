@@ -20,8 +20,8 @@ from masterless.cli.text.incidents import build_incidents_document, incidents_te
 from tests.cluster.protocol.membership.reconfigured import PRIMARY
 from tests.support.world import World
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
-from tests.tui.screens.overview.simulated import InspectedCluster, SimulatedCluster
-from tui.screens.registry import paint_screen
+from tests.tui.tabs.overview.simulated import InspectedCluster, SimulatedCluster
+from tui.tabs.registry import paint_screen
 
 
 @pytest.mark.slow

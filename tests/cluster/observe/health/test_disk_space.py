@@ -18,7 +18,7 @@ from masterless import Status
 from masterless.cli.text.status_report import build_status
 from tests.support.world import World
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
 

@@ -17,12 +17,12 @@ from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.polling.errors import PollError
 from cluster.observe.polling.locations import with_ip_aliases
 from cluster.observe.polling.poll import Poll, PolledNode, PolledState
+from cluster.observe.rings.ring_ranges import build_layout
 from cluster.observe.sources import polled
 from cluster.observe.sources.poll_facts import PollDiffer
 from cluster.observe.sources.sanitize import sanitize_poll
 from cluster.observe.state.requirements import replicas_in_state
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.rings.ring_ranges import build_layout
 from cluster.runtime import clock
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.evidence import Caveat, Evidence, Location, Replica, Requirement

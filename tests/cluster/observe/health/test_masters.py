@@ -38,9 +38,9 @@ from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import KILLED, MS, QUIET, SECOND, scene_at, view_at
 from tui.draw.frame import Frame
 from tui.scene import Scene
-from tui.screens.members import screen as matrix
-from tui.screens.overview import screen as home
-from tui.screens.ring import screen as ring
+from tui.tabs.members import screen as matrix
+from tui.tabs.overview import screen as home
+from tui.tabs.ring import screen as ring
 
 Tell = Callable[[], tuple[Fact, ...]]
 Paint = Callable[[Scene, int, int], Frame]

@@ -15,7 +15,7 @@ from masterless import Simulation
 from tests.cluster.observe.diagnoses import figures, shown
 from tests.system.truth.runs.scenario_run import ScenarioRun
 from tests.system.truth.runs.scenarios import Scenario
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.explain.forecast import RECONNECTED, upcoming_events
 from tui.scene import Scene
 

@@ -12,7 +12,7 @@ from cluster.sim.interactive.commands import AdvanceTime
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.key_requests import Quorums
 from cluster.values.members import NodeId
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 
 pytestmark = pytest.mark.slow
 

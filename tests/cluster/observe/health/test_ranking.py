@@ -22,13 +22,13 @@ from masterless.adapters.etcd.adapter import EtcdAdapter
 from masterless.cli.text.status import summary_lines
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tests.tui.picture import target_at
-from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import DEAD as DEAD_AT
 from tests.tui.story import scene_at
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.draw.frame import ScreenLink
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 NOW = 1_700_000_000 * SECOND
 E1, E2, E3 = NodeId("e1"), NodeId("e2"), NodeId("e3")

@@ -14,11 +14,6 @@ from cluster.observe.health.findings import cluster_state
 from cluster.observe.health.restarts import reason_to_delay_restart
 from cluster.observe.health.verdict import brief_verdict, verdict
 from cluster.observe.stories.story import operation_result
-from cluster.observe.stories.story_selection import (
-    EMPTY_SELECTION,
-    apply_trace_click,
-    update_saved_traces,
-)
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.inputs import RequestRefused, SnapshotQuery, StopCommand
 from cluster.protocol.messages import GetRequest, Precondition, PutRequest, Refusal, RoomRequest
@@ -28,6 +23,7 @@ from masterless.cli.text.status_report import Reason, build_status, predict_outa
 from tests.support.world import World
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
+from tui.story_selection import EMPTY_SELECTION, apply_trace_click, update_saved_traces
 
 CONFIG = replace(
     DEMO,

@@ -29,12 +29,12 @@ from tests.cluster.observe.scenarios import (
     disks_full,
     with_operations,
 )
-from tests.tui.screens.overview.simulated import SimulatedCluster
 from tests.tui.story import MS, SECOND
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.explain.claims import check_guarantees, check_read_write_guarantees
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
-from tui.screens.overview.screen import paint
+from tui.tabs.overview.screen import paint
 
 N1, N3, N5 = NodeId("n1"), NodeId("n3"), NodeId("n5")
 

@@ -18,7 +18,7 @@ from tests.cluster.observe.scenarios import SCENARIOS, began_again, changed, qui
 from tests.tui.story import SECOND
 from tui.explain.forecast import MOST_BACK, RECONNECTED, upcoming_events
 from tui.scene import Scene
-from tui.screens.overview import screen as home
+from tui.tabs.overview import screen as home
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 

@@ -19,10 +19,10 @@ from masterless import RequestError, Simulation
 from tests.system.procedures.deployment import Setup
 from tests.system.procedures.shutdowns import Shutdown
 from tests.system.procedures.simulated import SimulatedDeployment, run_with_json
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 
 def findings_of(cluster):

@@ -21,12 +21,12 @@ from cluster.facts.node import (
     PulseReported,
 )
 from cluster.facts.observer import ServiceObserved
+from cluster.facts.pack import CODEC, pack_facts
 from cluster.observe.recording.reader import Recording
 from cluster.observe.recording.rec_format import HEAD, MAGIC, FactChunk, RecordingHeader, pack_view
 from cluster.observe.recording.repair import repair_recording
 from cluster.observe.recording.writer import APP, Writer
 from cluster.observe.view.model import ClusterView, Disagreement, NodeView
-from cluster.observe.view.pack import CODEC, pack_facts
 from cluster.observe.view.trace import Trace, TraceChunk
 from cluster.protocol.inputs import SnapshotQuery
 from cluster.protocol.node_problems import OVERDUE_US, is_disk_hung

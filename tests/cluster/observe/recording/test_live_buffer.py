@@ -11,11 +11,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.facts.envelope import Fact, FactId
+from cluster.facts.pack import pack_facts, unpack_facts
 from cluster.observe.fold.fold import fold
 from cluster.observe.recording.live_buffer import LiveBuffer
 from cluster.observe.recording.rec_format import CHUNK_FACTS, PackedView
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.pack import pack_facts, unpack_facts
 from tests.cluster.observe.recording.recorded_story import STEP_US, told
 from tests.tui.every_fact import EVERY
 from tests.tui.story import DEAD, END, KILLED, MARK_KINDS, SECOND, START, busy_death, story

@@ -28,8 +28,8 @@ from cluster.observe.view.format import log_source_label
 from cluster.observe.view.model import ClusterView
 from tests.cluster.observe.recording.recorded_story import told
 from tests.tui.story import DEAD, END, KILLED, SECOND, START, scene_at, story
+from tui.chrome.painter import paint_chrome
 from tui.draw.frame import Frame
-from tui.screens.chrome.painter import paint_chrome
 
 NOW = END + SECOND
 

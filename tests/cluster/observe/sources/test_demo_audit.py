@@ -13,7 +13,7 @@ from cluster.observe.sources.demo import DemoSource
 from cluster.observe.sources.live import LiveSource
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.fault_actions import parse_fault
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 
 
 @pytest.mark.slow

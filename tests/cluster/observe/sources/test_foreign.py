@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from cluster.facts.node import MemberChanged, SnapshotTaken, SuspicionRaised
 from cluster.facts.observer import WindowClosed
+from cluster.facts.pack import pack_facts, unpack_facts
 from cluster.observe.fold.fold import fold
 from cluster.observe.polling.addresses import parse_hosts_and_options
 from cluster.observe.polling.poll import LoggedFact, Poll, PolledNode, PolledState
@@ -18,7 +19,6 @@ from cluster.observe.sources.polled import PollIntervalEstimator
 from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.node_states import node_state
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.pack import pack_facts, unpack_facts
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import EngineInfo
 from tests.cluster.observe.sources.diagnosis import all_agree

@@ -40,11 +40,11 @@ from masterless.cli.text.incidents import (
 from masterless.cli.text.status import status_text
 from masterless.cli.text.status_report import build_status
 from tui.dashboard.slow_replay import BEFORE_START, SlowMotionReplay
+from tui.explain.stage_selection import selection_of
 from tui.keymap import KEYS
 from tui.scene import Scene
-from tui.screens.members.gossip_tree import latest_membership_change
-from tui.screens.recovery.stage_selection import selection_of
-from tui.screens.registry import paint_screen
+from tui.tabs.members.gossip_tree import latest_membership_change
+from tui.tabs.registry import paint_screen
 
 FAULTS = {
     "none": [4],

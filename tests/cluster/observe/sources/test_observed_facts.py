@@ -9,17 +9,17 @@ from msgspec.structs import replace
 
 from cluster.facts.node import PulseReported
 from cluster.facts.observer import RingsObserved, TrafficObserved
+from cluster.facts.pack import pack_facts, unpack_facts
 from cluster.observe.polling.poll import Poll
-from cluster.observe.sources.observed_facts import NAMES_MAX, RINGS_MAX
-from cluster.observe.sources.recovery_tracker import RESTART_WAIT_US, RecoveryTracker
-from cluster.observe.state.observed import list_named_processes, place_key, ring_availability
-from cluster.observe.view.pack import pack_facts, unpack_facts
-from cluster.observe.view.rings.ring_ranges import (
+from cluster.observe.rings.ring_ranges import (
     build_layout,
     degraded_ranges,
     fraction_with_different_owners,
     ownership_fractions,
 )
+from cluster.observe.sources.observed_facts import NAMES_MAX, RINGS_MAX
+from cluster.observe.sources.recovery_tracker import RESTART_WAIT_US, RecoveryTracker
+from cluster.observe.state.observed import list_named_processes, place_key, ring_availability
 from cluster.values.members import NodeId
 from cluster.values.observer.observed import (
     NOT_REPORTED,

@@ -33,9 +33,9 @@ from tests.cluster.observe.sources.failover import (
 )
 from tests.tui.picture import assert_golden_body
 from tui.scene import Scene
-from tui.screens.members import screen as matrix
-from tui.screens.recovery import screen as recovery
-from tui.screens.ring import screen as ring
+from tui.tabs.members import screen as matrix
+from tui.tabs.recovery import screen as recovery
+from tui.tabs.ring import screen as ring
 
 
 def test_failed_master_is_replaced_when_the_slot_table_changes() -> None:

@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from msgspec.structs import fields
 
 from cluster.facts.node import SnapshotTaken, SuspicionConfirmed, SuspicionRaised
+from cluster.facts.pack import pack_facts, unpack_facts
 from cluster.observe.fold.fold import fold
 from cluster.observe.polling.errors import PollErrorKind
 from cluster.observe.polling.poll import LoggedFact, Poll, PolledNode, PolledState
@@ -19,7 +20,6 @@ from cluster.observe.sources.sanitize import (
     sanitize_poll,
 )
 from cluster.observe.view.model import LAB, OBSERVER, ClusterView
-from cluster.observe.view.pack import pack_facts, unpack_facts
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import FollowedMaster, RingTable

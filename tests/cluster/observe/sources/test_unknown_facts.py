@@ -12,12 +12,12 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import KIND_MAX, Fact, KindUnknown, Payload, decode_fact, decode_facts
 from cluster.facts.node import NodeStopped
+from cluster.facts.pack import pack_facts, unpack_facts
 from cluster.observe.fold.fold import fold
-from cluster.observe.view.pack import pack_facts, unpack_facts
 from cluster.values.members import NodeId
 from tests.tui.every_fact import EVERY
 from tests.tui.story import QUIET, scene_at, view_at
-from tui.screens.events.screen import paint
+from tui.tabs.events.screen import paint
 
 N1 = NodeId("n1")
 

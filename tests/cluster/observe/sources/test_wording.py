@@ -31,7 +31,7 @@ from tests.cluster.observe.sources.judged.unheard import (
 from tui.dashboard.options import DashboardOptions, startup_progress_text
 from tui.dashboard.simulated_source import SimSource
 from tui.scene import Scene
-from tui.screens.recovery import screen as recovery
+from tui.tabs.recovery import screen as recovery
 
 OTHERS = NAMES[:2]
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from cluster.observe.rings.ring_ranges import build_layout
 from cluster.observe.state.requirements import (
     FaultTolerance,
     fault_tolerance,
@@ -12,7 +13,6 @@ from cluster.observe.state.requirements import (
     unmet_requirements,
 )
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.rings.ring_ranges import build_layout
 from cluster.observe.view.rooms import RoomInstance, RoomsView, RoomView
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Evidence, Requirement

@@ -15,9 +15,9 @@ from tests.tui.story import KILLED, MS, QUIET, SECOND, split_story, story, view_
 from tui.explain.claims import check_guarantees
 from tui.explain.forecast import MOST_BACK, RECONNECTED, upcoming_events
 from tui.scene import Scene
-from tui.screens.members import screen as matrix
-from tui.screens.node import screen as node
-from tui.screens.recovery import screen as recovery
+from tui.tabs.members import screen as matrix
+from tui.tabs.node import screen as node
+from tui.tabs.recovery import screen as recovery
 
 AT = KILLED + 5 * SECOND
 N1, N2, N3, N4, N5 = (NodeId(f"n{i}") for i in range(1, 6))

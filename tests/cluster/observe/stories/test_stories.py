@@ -28,13 +28,6 @@ from cluster.observe.stories.story import (
     default_trace,
     trace_roots,
 )
-from cluster.observe.stories.story_selection import (
-    EMPTY_SELECTION,
-    displayed_trace,
-    select_adjacent_step,
-    select_adjacent_trace,
-    select_cause_or_effect,
-)
 from cluster.observe.stories.story_text import describe_step, step_label, summarize_trace
 from cluster.observe.stories.trace_index import TraceIndex
 from cluster.observe.view.model import ClusterView
@@ -43,6 +36,13 @@ from cluster.values.members import MemberState, NodeId
 from tests.cluster.observe.diagnoses import figures
 from tests.tui.story import DEAD, busy_death, story, view_at
 from tests.tui.traced import accusation, operations, told, view
+from tui.story_selection import (
+    EMPTY_SELECTION,
+    displayed_trace,
+    select_adjacent_step,
+    select_adjacent_trace,
+    select_cause_or_effect,
+)
 
 
 def payloads(story: CausalTrace, kind: type) -> list[object]:

@@ -12,7 +12,17 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.observe.stories.story import TraceFilter, build_trace, concurrent_gossip, trace_roots
-from cluster.observe.stories.story_selection import (
+from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.view.model import Simulated
+from cluster.observe.view.names import Action
+from cluster.values.members import NodeId
+from tests.tui.picture import assert_known_roles, footer_text
+from tests.tui.traced import death, looked, missed, put, text, view
+from tui.dashboard.selection import Selection, apply_shortcut
+from tui.draw.axis import TimeAxisWithBreaks
+from tui.keymap import SCREENS
+from tui.scene import Scene
+from tui.story_selection import (
     EMPTY_SELECTION,
     ZOOM_LEAST,
     ZOOMS,
@@ -24,18 +34,8 @@ from cluster.observe.stories.story_selection import (
     visible_step_range,
     zoom_in_on_step,
 )
-from cluster.observe.stories.trace_index import TraceIndex
-from cluster.observe.view.model import Simulated
-from cluster.observe.view.names import Action
-from cluster.values.members import NodeId
-from tests.tui.picture import assert_known_roles, footer_text
-from tests.tui.traced import death, looked, missed, put, text, view
-from tui.dashboard.selection import Selection, apply_shortcut
-from tui.draw.axis import TimeAxisWithBreaks
-from tui.keymap import SCREENS
-from tui.scene import Scene
-from tui.screens.messages.screen import paint
-from tui.screens.messages.true_scale import is_message_drawable, lay_out_trace, step_time_us
+from tui.tabs.messages.screen import paint
+from tui.tabs.messages.true_scale import is_message_drawable, lay_out_trace, step_time_us
 
 
 def test_key_filter_skips_stories_of_other_keys() -> None:

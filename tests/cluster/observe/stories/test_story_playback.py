@@ -17,7 +17,13 @@ from cluster.observe.stories.story_playback import (
     is_caused_by_netsplit,
     refresh_saved_traces,
 )
-from cluster.observe.stories.story_selection import (
+from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.view.model import ClusterView, TimelineMark
+from cluster.observe.view.names import Action
+from cluster.observe.view.trace import Trace
+from tests.tui.story import KILLED, split_story, view_at
+from tests.tui.traced import KEY, death, put, told, view
+from tui.story_selection import (
     EMPTY_SELECTION,
     ROW_TARGET,
     STORY_TARGET,
@@ -28,12 +34,6 @@ from cluster.observe.stories.story_selection import (
     selected_row_index,
     update_saved_traces,
 )
-from cluster.observe.stories.trace_index import TraceIndex
-from cluster.observe.view.model import ClusterView, TimelineMark
-from cluster.observe.view.names import Action
-from cluster.observe.view.trace import Trace
-from tests.tui.story import KILLED, split_story, view_at
-from tests.tui.traced import KEY, death, put, told, view
 
 
 def press(selection: TraceSelection, *actions: Action) -> TraceSelection:

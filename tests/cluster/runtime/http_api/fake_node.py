@@ -9,7 +9,6 @@ from ssl import SSLContext
 
 from msgspec.structs import replace
 
-from cluster.analysis.totals import NodeTotals
 from cluster.config import DEMO, Config
 from cluster.facts.envelope import Fact
 from cluster.facts.node import NodeStopped
@@ -21,6 +20,7 @@ from cluster.runtime.http_api.access import AccessTokens
 from cluster.runtime.http_api.http import Direction
 from cluster.runtime.http_api.server import HttpApi
 from cluster.runtime.network import addresses
+from cluster.runtime.totals import NodeTotals
 from cluster.values.faults import FaultKind
 from cluster.values.members import Address, NodeId
 

@@ -18,7 +18,7 @@ from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
 from cluster.values.observer.writes import WriteSpan
 from tui.scene import Scene
-from tui.screens.recovery.screen import paint
+from tui.tabs.recovery.screen import paint
 
 N1, N2 = NodeId("n1"), NodeId("n2")
 

@@ -24,11 +24,11 @@ from cluster.sim.simulator import FAULT_SOURCE, START
 from cluster.values.fault_actions import FaultAction, parse_fault
 from tests.cluster.sim.interactive.test_session import play
 from tui.explain.ring_state import sides_in_order
+from tui.panels.members.matrix_groups import group_nodes_to_fit
 from tui.scene import Scene
-from tui.screens.members.screen import paint as paint_matrix
-from tui.screens.panels.matrix_groups import group_nodes_to_fit
-from tui.screens.registry import paint_screen
-from tui.screens.ring.screen import paint as paint_ring
+from tui.tabs.members.screen import paint as paint_matrix
+from tui.tabs.registry import paint_screen
+from tui.tabs.ring.screen import paint as paint_ring
 
 
 @cache

@@ -12,9 +12,9 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+from cluster.observe.rings.murmur3 import cassandra_token
+from cluster.observe.rings.ring_ranges import owners_of, ownership_fractions, range_index_at
 from cluster.observe.sources.polled import open_adapter, read_cluster
-from cluster.observe.view.rings.murmur3 import cassandra_token
-from cluster.observe.view.rings.ring_ranges import owners_of, ownership_fractions, range_index_at
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.cassandra.connection import QueryError

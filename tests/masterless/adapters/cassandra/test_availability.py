@@ -6,8 +6,8 @@ import pytest
 
 pytest.importorskip("cassandra")
 
-from cluster.analysis.percentages import format_percent
-from cluster.observe.view.rings.murmur3 import LOWEST_TOKEN
+from cluster.observe.rings.murmur3 import LOWEST_TOKEN
+from cluster.util.percentages import format_percent
 from cluster.values.members import Address, NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.cassandra.availability import check_availability

@@ -9,8 +9,8 @@ from uuid import UUID
 
 import pytest
 
-from cluster.observe.view.rings.murmur3 import cassandra_token, token
-from cluster.observe.view.rings.ring_ranges import degraded_ranges, owners_of
+from cluster.observe.rings.murmur3 import cassandra_token, token
+from cluster.observe.rings.ring_ranges import degraded_ranges, owners_of
 from cluster.values.members import NodeId
 from masterless.adapters.cassandra.placement import (
     TokenOwner,

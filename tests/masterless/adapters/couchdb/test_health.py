@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.observe.view.rings.ring_ranges import ownership_fractions
+from cluster.observe.rings.ring_ranges import ownership_fractions
 from cluster.values.members import NodeId
 from masterless.adapters.couchdb import copies
 from masterless.adapters.couchdb.recovery import RECONNECT

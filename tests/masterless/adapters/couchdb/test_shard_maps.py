@@ -6,9 +6,9 @@ import json
 
 import pytest
 
+from cluster.observe.rings.key_hashes import KEY_HASHES, document_id_error
+from cluster.observe.rings.ring_ranges import degraded_ranges, owners_of
 from cluster.observe.state.observed import place_key, range_bounds
-from cluster.observe.view.rings.key_hashes import KEY_HASHES, document_id_error
-from cluster.observe.view.rings.ring_ranges import degraded_ranges, owners_of
 from masterless.adapters.couchdb.copies import (
     COUNT_GRACE_US,
     ReplicaState,

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from cluster.observe.view.rings.key_hashes import KEY_HASHES
+from cluster.observe.rings.key_hashes import KEY_HASHES
 
 SEED = 36
 

@@ -26,13 +26,13 @@ from tests.tui.story import START
 from tui.dashboard.selection import Selection, apply_shortcut
 from tui.draw.frame import Frame
 from tui.scene import Scene
-from tui.screens.events import screen as events
-from tui.screens.members import screen as matrix
-from tui.screens.node import applications
-from tui.screens.node import screen as node_screen
-from tui.screens.overview import screen as home
-from tui.screens.recovery import screen as recovery
-from tui.screens.sheets.help import paint_help
+from tui.sheets.help import paint_help
+from tui.tabs.events import screen as events
+from tui.tabs.members import screen as matrix
+from tui.tabs.node import applications
+from tui.tabs.node import screen as node_screen
+from tui.tabs.overview import screen as home
+from tui.tabs.recovery import screen as recovery
 
 NAMES = tuple(NodeId(f"shop{number}@10.0.0.5") for number in range(1, 4))
 LOST = NAMES[2]

@@ -12,8 +12,8 @@ from masterless.adapters.etcd.client import METRICS
 from tests.masterless.adapters.etcd import scenarios
 from tests.masterless.adapters.etcd.recorded import Recorded
 from tui.explain.stages import fault_label
-from tui.screens.external.picture import is_diagram_worth_showing
-from tui.screens.registry import paint_screen
+from tui.panels.external.picture import is_diagram_worth_showing
+from tui.tabs.registry import paint_screen
 
 
 async def screen_text(screen, case):

@@ -20,8 +20,8 @@ from tests.masterless.adapters.wording import GoldenMessages
 from tests.tui.draw.every_screen import SCREENS, SIZES, paint
 from tests.tui.test_explanations import SENTENCES, labels
 from tui.scene import Scene
-from tui.screens.ring import screen as ring
-from tui.screens.sheets.explanation import find_glossary_words
+from tui.sheets.explanation import find_glossary_words
+from tui.tabs.ring import screen as ring
 
 GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), scenarios, random_ports=True)
 

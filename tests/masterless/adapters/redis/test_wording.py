@@ -19,8 +19,8 @@ from masterless.adapters.redis.connection import ErrorReply
 from masterless.adapters.redis.failures import classify_error
 from tests.masterless.adapters.redis.scenarios import access, losses, outages, writes
 from tests.masterless.adapters.wording import GoldenMessages
-from tui.screens.recovery import screen as recovery
-from tui.screens.ring import screen as ring
+from tui.tabs.recovery import screen as recovery
+from tui.tabs.ring import screen as ring
 
 GOLDEN = GoldenMessages(Path(__file__).with_name("wording.txt"), outages, losses, writes, access)
 NOBODY = "no Redis server responds at h:1"

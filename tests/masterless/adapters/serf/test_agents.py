@@ -31,7 +31,7 @@ from tests.masterless.adapters.serf.fake import Agent, Deaf
 from tests.masterless.adapters.serf.scenarios import CLUSTERS, FAILURES, result_of
 from tests.support.loopback import free_ports
 from tui.scene import Scene
-from tui.screens.node import screen as node
+from tui.tabs.node import screen as node
 
 
 @pytest.mark.parametrize("name", ["observer", "lab"])

@@ -30,7 +30,7 @@ from masterless.cli.commands import compare as word
 from masterless.cli.commands.picture_export import export_comparisons
 from masterless.cli.text.compare import availability_chart, comparison_text, comparisons_json
 from tests.support.chromium import NEEDS_CHROMIUM, chromium
-from tui.draw.pair_picture import draw_full_experiment
+from tui.pictures.pair import draw_full_experiment
 
 ROOT = Path(__file__).parents[4]
 

@@ -9,12 +9,12 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts.node import SnapshotTaken
+from cluster.facts.pack import ChunkFacts
 from cluster.observe.polling.poll import Poll, PolledNode, PolledState
 from cluster.observe.recording.history import read_history
 from cluster.observe.recording.reader import Recording
 from cluster.observe.recording.timeline import FactTimeline
 from cluster.observe.sources.poll_facts import PollDiffer
-from cluster.observe.view.pack import ChunkFacts
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import ROUTE_FAILED, Finding
 from masterless import main

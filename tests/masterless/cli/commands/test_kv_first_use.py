@@ -19,8 +19,8 @@ from cluster.config import DEMO, RingConfig
 from cluster.facts.envelope import Fact
 from cluster.facts.observer import ProcessObserved
 from cluster.observe.sources.own_clusters import ClusterListing
-from cluster.observe.view.shell_words import shell_command
 from cluster.runtime.http_api.http_client import TLS
+from cluster.util.shell_words import shell_command
 from cluster.values.members import Address, NodeId
 from masterless import Simulation
 from masterless.cli.commands.operate import _confirm_forget

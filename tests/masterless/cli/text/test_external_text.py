@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.observe.health.restarts import reason_to_delay_restart
+from cluster.observe.rings.murmur3 import cassandra_token
 from cluster.observe.state.observed import invalid_key_reason
-from cluster.observe.view.rings.murmur3 import cassandra_token
 from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import HintCount, SystemTraits
 from masterless.cli.errors import EXIT_USAGE, CommandError

@@ -13,7 +13,7 @@ from masterless.cli.plain_log import AdviceLog
 from masterless.cli.text.present import member_lines, opening_lines
 from masterless.cli.text.tour import TourText
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
-from tests.tui.screens.overview.simulated import InspectedCluster
+from tests.tui.tabs.overview.simulated import InspectedCluster
 
 pytestmark = pytest.mark.slow
 

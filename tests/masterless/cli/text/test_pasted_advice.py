@@ -20,7 +20,7 @@ from tests.system.truth.drill.cluster import DrillCluster, Vantage
 from tests.system.truth.drill.watch import Scenario, WatchedCluster
 from tests.system.truth.runs.late_observer import Schedule
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 ALL = Vantage("all")
 

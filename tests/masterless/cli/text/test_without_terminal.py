@@ -26,8 +26,8 @@ from masterless.cli.text.present import earlier_incident_lines, member_lines
 from masterless.cli.text.tour import TourText
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tui.dashboard.demo.tour_script import TourScript
-from tui.explain import pictures
-from tui.explain.pictures.parts import unobserved
+from tui.explain import stage_pictures as pictures
+from tui.explain.stage_pictures.parts import unobserved
 
 FORMED_S = 5
 RESTART = Schedule([("kill", "n3"), 2, ("start", "n3"), 3], nodes=4)

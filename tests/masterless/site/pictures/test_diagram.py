@@ -11,9 +11,9 @@ import pytest
 from masterless.site.pictures import geometry
 from masterless.site.pictures.diagram import diagram_to_svg
 from tests.masterless.site.drawing import drawn_arrows, drawn_client, drawn_values, label_collisions
-from tui.draw.cluster_diagram import Arrow, ClientBox, ClusterDiagram, RingMarker
-from tui.draw.node_box import NodeBox, StoredValue
-from tui.draw.ring_band import Arc
+from tui.pictures.cluster.diagram import Arrow, ClientBox, ClusterDiagram, RingMarker
+from tui.pictures.node_box import NodeBox, StoredValue
+from tui.pictures.ring.band import Arc
 
 
 def cluster_with(text: str) -> ClusterDiagram:

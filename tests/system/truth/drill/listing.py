@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from cluster.facts.pack import ChunkFacts
 from cluster.observe.recording.history import RecordedHistory, read_history
 from cluster.observe.recording.timeline import FactTimeline
 from cluster.observe.view.model import LAB
-from cluster.observe.view.pack import ChunkFacts
 from masterless.cli.text import incidents
 from masterless.cli.text.incident_report import incident_report
 from tests.system.truth.runs.late_observer import LateObserver

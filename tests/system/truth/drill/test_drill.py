@@ -20,7 +20,7 @@ from tests.system.truth.drill.operator import follow_advice, in_copy, stop_node
 from tests.system.truth.drill.run import Drill
 from tests.system.truth.runs.late_observer import Schedule
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 ALL = Vantage("all")
 

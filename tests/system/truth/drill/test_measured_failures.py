@@ -17,7 +17,7 @@ from cluster.values.snapshot import ValidRequests
 from tests.system.truth.drill.cluster import DrillCluster, Vantage
 from tests.system.truth.drill.watch import SAMPLES_PER_S, Scenario, WatchedCluster
 from tests.system.truth.runs.late_observer import Schedule
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 
 
 @pytest.mark.slow

@@ -27,12 +27,12 @@ from tests.system.truth.drill.cluster import Vantage
 from tests.system.truth.drill.listing import Recorded, listing
 from tests.system.truth.drill.watch import SAMPLES_PER_S, Scenario, WatchedCluster
 from tests.system.truth.outputs import banner_of
-from tests.tui.screens.overview.simulated import card_regions, cards
+from tests.tui.tabs.overview.simulated import card_regions, cards
 from tui.draw.frame import style_by_id
-from tui.draw.node_box import FILLS
 from tui.explain.stages import scene_incident
+from tui.pictures.node_box import FILLS
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 slow = pytest.mark.slow
 

@@ -29,10 +29,10 @@ from tui.explain.forecast import upcoming_events
 from tui.explain.ring_state import ring_state
 from tui.explain.stages import displayed_incident, recent_incident, stage_state
 from tui.keymap import BY_ACTION, node_to_restart, undo_fault_command
+from tui.panels.members.table import summarize_members
+from tui.panels.ring.summary import summarise_cluster
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture.summary import summarise_cluster
-from tui.screens.panels.members_table import summarize_members
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 DETECTION_US: Final = 5 * SECOND
 """Maximum time in microseconds for the nodes to detect that a fault has started or ended."""

@@ -32,7 +32,7 @@ from tests.system.truth.runs.scenarios import Scenario
 from tui.explain.claims import NO_WRITE_LOST, check_guarantees
 from tui.explain.forecast import RECONNECTED, upcoming_events
 from tui.explain.stages import displayed_incident, stage_state
-from tui.screens.panels.cluster_picture.summary import summarise_cluster
+from tui.panels.ring.summary import summarise_cluster
 
 _ABOUT_DATA: Final = re.compile(r"[Qq]uorum|data|readable")
 _WARNS_OF_FAILURES: Final = re.compile(

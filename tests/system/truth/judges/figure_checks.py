@@ -14,7 +14,7 @@ from masterless.cli.text.json_text import to_json
 from masterless.cli.text.status_report import build_status
 from tests.system.truth.judges.figure_ledger import CLIENTS, Ledger
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 ALL: Final = "all nodes"
 _NUMBER: Final = r"(\d[\d,]*(?:\.\d+)?)"

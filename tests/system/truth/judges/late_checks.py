@@ -14,7 +14,7 @@ from masterless.cli.text.incidents import history_of_running_nodes
 from masterless.cli.text.status_report import build_status
 from tests.system.truth.runs.late_observer import LateObserver
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 RETURN_CODES = ("node-returning", "node-back", "node-recovered", "false-alarm")
 FAILURE_CODES = ("node-failed", "node-dead", "node-removed", "node-gone-again", "member-away")

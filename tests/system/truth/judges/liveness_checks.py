@@ -30,7 +30,7 @@ from tui.explain.followed import followed_copies
 from tui.explain.meaning import Meaning
 from tui.explain.pictured_story import pictured_story
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 Observer = Literal["demo", "inspect", "inspect of the demo"]
 """Only the demo receives the launcher's reports about the processes."""

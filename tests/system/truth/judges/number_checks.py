@@ -16,14 +16,14 @@ from typing import Any, Final
 
 from cluster.config import MS, SECOND
 from cluster.facts.envelope import Fact
-from cluster.observe.stories.story_selection import displayed_trace
 from cluster.sim.interactive.commands import SimCommand
 from tests.system.truth.judges.placement_checks import placement_rules
 from tests.system.truth.runs.delivery import StreamedCluster
 from tests.system.truth.runs.wiretap import Wiretap
 from tui.draw.frame import Frame
 from tui.scene import Scene
-from tui.screens.messages.true_scale import AT_ONCE_US
+from tui.story_selection import displayed_trace
+from tui.tabs.messages.true_scale import AT_ONCE_US
 
 TIME: Final = r"([\d.]+ m?s)\b"
 _NAMES: Final = r"\bn\d+|room-\d+|answer\d+|\d\d:\d\d:\d\d[.\d]*|\bp(?:50|99)\b|^\d "

@@ -38,13 +38,13 @@ from tui.explain.chapters import current_chapter, past_chapters
 from tui.explain.followed import followed_copies
 from tui.explain.meaning import Meaning
 from tui.explain.pictured_story import PicturedStory, freed_disk_story, pictured_story
-from tui.explain.pictures import join_or_drain_picture, stage_picture
-from tui.explain.pictures.hints import follows_mergeable_value
-from tui.explain.pictures.model import StagePicture
+from tui.explain.stage_pictures import join_or_drain_picture, stage_picture
+from tui.explain.stage_pictures.hints import follows_mergeable_value
+from tui.explain.stage_pictures.model import StagePicture
 from tui.explain.write_steps import Link, Step, shorter_forms
+from tui.panels.cards.pictured_nodes import present_nodes
+from tui.panels.cards.values import stored_value
 from tui.scene import Scene
-from tui.screens.overview.pictured_nodes import present_nodes
-from tui.screens.panels.cluster_picture.values import stored_value
 
 _SLACK_US: Final = 100 * MS
 """Time by which a packet can precede a stage, or follow it."""

@@ -26,9 +26,9 @@ from tui.explain.followed import followed_copies
 from tui.explain.meaning import Meaning
 from tui.explain.pictured_story import pictured_story
 from tui.explain.write_steps import Step
+from tui.panels.cards.columns import lay_out_columns
+from tui.panels.messages.story_rows import story_rows
 from tui.scene import Scene
-from tui.screens.overview.columns import lay_out_columns
-from tui.screens.overview.story_rows import story_rows
 
 REPAIRS = ("followed hint", "followed copy", "followed repair")
 

@@ -42,7 +42,7 @@ from cluster.sim.interactive.commands import SimCommand, SimResponse
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
 from tests.system.truth.runs.polled_copies import PolledCopies
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.simulated import SimulatedCluster
 
 BATCH_US: Final = round(GATHER_S * SECOND)
 CONNECT_US: Final = (20 * MS, 120 * MS)

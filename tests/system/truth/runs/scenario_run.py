@@ -28,7 +28,7 @@ from tests.system.truth.runs.run import FORMED_US, Run
 from tests.system.truth.runs.scenarios import Scenario, parse_step
 from tui.draw.frame import Frame
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 SETTLED_S: Final = 4
 """Seconds after a command from which requests are compared with the screens."""

@@ -17,7 +17,7 @@ from cluster.protocol.store.ring import partition_of
 from tests.system.truth.judges.number_checks import is_rounded, panels
 from tests.system.truth.runs.wiretap import Call
 from tui.scene import CompareState, Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 DURATION_US = 14 * SECOND
 SEED = 2

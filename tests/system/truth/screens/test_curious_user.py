@@ -13,7 +13,7 @@ from tests.system.truth.runs.curious_user import SPLIT, CuriousUser
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import pictured_story
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 SETTLED_US = 25 * SECOND
 """Time after a repair by which the recovery has finished and its result has been shown."""

@@ -14,13 +14,13 @@ from cluster.observe.details import key_copies
 from cluster.observe.health.findings import cluster_state
 from tests.system.truth.judges.picture_checks import PictureCheck
 from tests.system.truth.runs.request_run import KEY, RequestRun
-from tests.tui.screens.overview.simulated import cards
+from tests.tui.tabs.overview.simulated import cards
 from tui.explain.caption import deletes, explain_moment
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import pictured_story
 from tui.scene import Scene
-from tui.screens.large import screen as large
-from tui.screens.overview.screen import paint
+from tui.tabs.overview import enlarged as large
+from tui.tabs.overview.screen import paint
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
 

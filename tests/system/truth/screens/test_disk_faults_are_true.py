@@ -15,9 +15,9 @@ from tests.system.truth.runs.schedules import Schedule
 from tui.explain.caption import faults
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import pictured_story
-from tui.screens.large import screen as large
-from tui.screens.overview import screen as overview
-from tui.screens.registry import paint_screen
+from tui.tabs.overview import enlarged as large
+from tui.tabs.overview import screen as overview
+from tui.tabs.registry import paint_screen
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
 

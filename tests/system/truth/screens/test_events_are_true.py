@@ -8,8 +8,8 @@ import pytest
 
 from tests.system.truth.judges.number_checks import WatchedCluster
 from tests.system.truth.runs.delivery import StreamedCluster
-from tui.screens.panels.event_list import merged_event_rows
-from tui.screens.registry import paint_screen
+from tui.panels.events.rows import merged_event_rows
+from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
 

@@ -27,12 +27,12 @@ from tests.system.truth.judges.figure_checks import (
 )
 from tests.system.truth.judges.figure_ledger import CLIENTS, CountedCluster
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
-from tests.tui.screens.overview.inspected import node_table, with_history
-from tests.tui.screens.overview.simulated import InspectedCluster
+from tests.tui.tabs.overview.inspected import node_table, with_history
+from tests.tui.tabs.overview.simulated import InspectedCluster
 from tui.explain.followed import retained_traces
 from tui.scene import Scene, StageSelection
-from tui.screens.metrics.plot_contents import build_charts
-from tui.screens.registry import paint_screen
+from tui.tabs.metrics.plot_contents import build_charts
+from tui.tabs.registry import paint_screen
 
 SIZES = (120, 36), (80, 24), (200, 55)
 

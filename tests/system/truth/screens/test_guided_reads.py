@@ -13,7 +13,7 @@ from tests.system.truth.judges.walk_checks import drawn_stop
 from tests.system.truth.runs.wiretap import values_of
 from tests.tui.dashboard.obedient_reader import ReaderRun, speed_up
 from tui.explain.write_steps import is_counted_copy
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 
 @pytest.fixture(autouse=True)

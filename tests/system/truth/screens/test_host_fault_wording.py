@@ -12,8 +12,8 @@ from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.runs.delivery import StreamedCluster
-from tui.screens.large import screen as large
-from tui.screens.overview import screen as overview
+from tui.tabs.overview import enlarged as large
+from tui.tabs.overview import screen as overview
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
 

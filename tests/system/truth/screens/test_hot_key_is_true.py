@@ -19,8 +19,8 @@ from cluster.values.hot_key import NO_CLIENTS, HotKey
 from cluster.values.key_requests import KeyRequest
 from tests.system.truth.runs.delivery import StreamedCluster
 from tests.system.truth.runs.wiretap import Wiretap
-from tui.screens.large import screen as large
-from tui.screens.overview import screen as overview
+from tui.tabs.overview import enlarged as large
+from tui.tabs.overview import screen as overview
 
 pytestmark = pytest.mark.slow
 NODES = ("n1", "n2", "n3", "n4", "n5")

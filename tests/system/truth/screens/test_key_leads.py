@@ -18,12 +18,12 @@ from tests.system.truth.judges.picture_checks import PictureCheck, marks_of
 from tests.system.truth.judges.walk_checks import DashboardRun, drawn_stop
 from tests.system.truth.runs.scenarios import Scenario
 from tests.system.truth.runs.schedules import Schedule
-from tests.tui.screens.overview.simulated import SimulatedCluster
+from tests.tui.tabs.overview.simulated import SimulatedCluster
+from tui.chrome.verdict_bar import paint_health_summary
 from tui.draw.frame import Frame
 from tui.explain.background import OTHER_CLIENTS
 from tui.scene import Scene
-from tui.screens.chrome.verdict_bar import paint_health_summary
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 LOST_HINT = "kill n2", 7, "wipe n4", 1, "start n4", 2, "start n2", 3
 SIZES = (80, 24), (120, 36)

@@ -10,10 +10,10 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import MS
-from cluster.observe.stories.story_selection import displayed_trace, select_adjacent_trace
 from tests.system.truth.judges.number_checks import NumberJudge, WatchedCluster, panels
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.story_selection import displayed_trace, select_adjacent_trace
+from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
 

@@ -14,7 +14,7 @@ from tests.system.truth.judges.owner_checks import (
     table_faults,
     true_ownership,
 )
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 SIZES = (80, 24), (120, 36), (170, 16), (95, 55)
 SIZES_WITH_TABLE = (160, 45), (200, 55)

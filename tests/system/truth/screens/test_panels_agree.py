@@ -25,11 +25,11 @@ from tests.system.truth.runs.scenarios import EXAMPLES, Scenario
 from tui.draw.wrapping import fit_sentence
 from tui.explain.ring_state import ring_state
 from tui.explain.stale_reads import annotate_stale_read
+from tui.panels.events.rows import merged_event_rows
+from tui.panels.messages.sequence_diagram import choose_lifelines
+from tui.panels.ring.nodes import nodes_by_netsplit_side
 from tui.scene import Scene
-from tui.screens.messages.sequence_diagram import choose_lifelines
-from tui.screens.messages.sequence_screen import count_uninvolved_nodes
-from tui.screens.panels.cluster_picture.nodes import nodes_by_netsplit_side
-from tui.screens.panels.event_list import merged_event_rows
+from tui.tabs.messages.sequence_screen import count_uninvolved_nodes
 
 pytestmark = pytest.mark.slow
 N1, N2, N3, N4 = map(NodeId, ("n1", "n2", "n3", "n4"))

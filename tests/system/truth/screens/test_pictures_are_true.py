@@ -21,8 +21,8 @@ from tests.system.truth.runs.delivery import StreamedCluster
 from tests.system.truth.runs.scenarios import Scenario
 from tests.system.truth.runs.schedules import Schedule, draw_schedule
 from tui.explain.meaning import MarkKind, Meaning
-from tui.explain.pictures import stage_picture
-from tui.screens.overview.screen import paint
+from tui.explain.stage_pictures import stage_picture
+from tui.tabs.overview.screen import paint
 
 RESTART = Schedule(Scenario(("kill n4", 7, "start n4", 3), operations_per_s=20))
 

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from cluster.config import MS, RingConfig
 from cluster.observe.state.data.placement_rule import partition_ranking
-from cluster.observe.stories.last_join import last_join_result, modulo_moved_share
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.store.ring import Ring, build_ring
 from cluster.values.snapshot import RingTable
@@ -23,8 +22,9 @@ from tests.system.truth.judges.placement_checks import (
     outcomes,
 )
 from tests.system.truth.runs.delivery import StreamedCluster
+from tui.explain.last_join import last_join_result, modulo_moved_share
 from tui.scene import Scene
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 SIZES = (80, 24), (120, 36), (200, 55)
 

@@ -18,7 +18,7 @@ from tests.system.truth.runs.schedules import Schedule
 from tui.explain.caption import clocks, corruption
 from tui.explain.fault_labels import host_fault_labels
 from tui.explain.followed import followed_copies
-from tui.screens.panels.cluster_picture import values
+from tui.panels.cards import values
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
 

@@ -22,8 +22,8 @@ from tests.system.truth.judges.figure_ledger import CLIENTS, CountedCluster
 from tests.system.truth.judges.number_checks import WatchedCluster
 from tests.system.truth.runs.delivery import StreamedCluster
 from tests.system.truth.runs.wiretap import Wiretap
-from tui.explain.pictures import stage_picture
-from tui.screens.registry import paint_screen
+from tui.explain.stage_pictures import stage_picture
+from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
 

@@ -30,7 +30,7 @@ from cluster.values.key_requests import KeyRequest
 from tests.cluster.experiments.compare.random_histories import WRITES, random_steps
 from tui.explain.rerun import plan_rerun, rerun_refusal
 from tui.scene import Scene
-from tui.screens.compare.rerun import paint_rerun
+from tui.sheets.rerun import paint_rerun
 
 WORD = re.compile("REFUSED|UNKNOWN|LOST|KEPT|SAVED")
 

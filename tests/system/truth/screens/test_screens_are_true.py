@@ -21,8 +21,8 @@ from cluster.values.fault_actions import parse_fault, toggle_if_repeated
 from tests.system.truth.judges.checks import false_statements, node_states, press
 from tests.system.truth.runs.run import FAULTS_US, Run, setup_of
 from tui.actions.footer import footer_actions
+from tui.panels.ring.summary import summarise_cluster
 from tui.scene import Scene
-from tui.screens.panels.cluster_picture.summary import summarise_cluster
 
 
 def run_of(architecture: ArchitectureName, nodes: int, episode: TimedFault) -> Run:

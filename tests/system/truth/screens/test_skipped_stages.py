@@ -12,7 +12,7 @@ from cluster.facts.node import HintStored, PulseReported
 from tests.system.truth.judges.skip_checks import unneeded_stages
 from tests.system.truth.runs.scenario_run import ScenarioRun
 from tests.system.truth.runs.scenarios import Scenario
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
 

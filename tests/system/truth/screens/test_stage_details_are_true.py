@@ -12,16 +12,16 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.model import IncidentStage
 from cluster.config import MS
 from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
-from cluster.observe.view.glyphs import SETS
 from cluster.protocol.messages import Ping
 from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.util.glyphs import SETS
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.judges.number_checks import WatchedCluster
-from tui.screens.recovery.chart import FIGURE_COLUMNS
-from tui.screens.recovery.details import describe_stage_status
-from tui.screens.recovery.figures import incident_time_axis
-from tui.screens.registry import paint_screen
+from tui.panels.stages.chart import FIGURE_COLUMNS
+from tui.panels.stages.chart_figures import incident_time_axis
+from tui.panels.stages.chart_texts import describe_stage_status
+from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
 

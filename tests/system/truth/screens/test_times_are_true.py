@@ -21,9 +21,9 @@ from tui.explain.claims import check_guarantees
 from tui.explain.followed import followed_copies
 from tui.explain.forecast import upcoming_events
 from tui.explain.pictured_story import pictured_story
-from tui.explain.pictures import stage_picture
-from tui.explain.pictures.model import StagePicture
-from tui.screens.overview.screen import paint
+from tui.explain.stage_pictures import stage_picture
+from tui.explain.stage_pictures.model import StagePicture
+from tui.tabs.overview.screen import paint
 
 pytestmark = pytest.mark.slow
 

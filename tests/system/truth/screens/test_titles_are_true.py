@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.system.truth.judges.number_checks import WatchedCluster
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 
 @pytest.mark.slow

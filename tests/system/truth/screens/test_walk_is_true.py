@@ -22,7 +22,7 @@ from tests.system.truth.judges.walk_checks import DashboardRun
 from tests.system.truth.runs.scenarios import Scenario
 from tests.system.truth.runs.schedules import Schedule
 from tui.scene import Scene
-from tui.screens.overview.screen import paint
+from tui.tabs.overview.screen import paint
 
 # The replicas of the demo's key are n1, n2 and n5, and n4 keeps its hints.
 LOST_HINT = "kill n2", 5, "wipe n4", 1, "start n4", 2, "start n2"

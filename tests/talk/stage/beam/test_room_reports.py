@@ -19,7 +19,7 @@ from talk.stage.beam.room_reports import RoomReporter
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.scene import Scene
-from tui.screens.overview.rooms_panel import paint_rooms_panel
+from tui.tabs.overview.rooms_panel import paint_rooms_panel
 
 N1, N2 = NodeId("n1@127.0.0.1"), NodeId("n2@127.0.0.1")
 NOW = 1_000_000_000

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.observe.view.text_width import text_width
+from cluster.util.text_width import text_width
 from talk.deck.model import Block, BlockKind
 from talk.stage.layout import lines
 from talk.stage.layout.code import CONTINUATION

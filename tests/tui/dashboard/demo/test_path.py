@@ -17,7 +17,7 @@ from tests.system.truth.judges.walk_checks import drawn_stop
 from tests.tui.dashboard.lesson_judge import LessonJudge, unexplained_terms
 from tests.tui.dashboard.obedient_reader import FRAME_US, ReaderRun, speed_up, strip_rows
 from tests.tui.dashboard.simulated_user import simulated_user
-from tests.tui.screens.overview.reading_time import Reader
+from tests.tui.tabs.overview.reading_time import Reader
 from tui.actions.lost_hint import is_safe_to_lose_hint
 
 SIZES = (80, 24), (120, 36)

@@ -8,7 +8,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.analysis.percentages import format_percent
 from cluster.observe.health.absences import start_or_reconnect
 from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.problems.clients import client_effect
@@ -40,6 +39,7 @@ from cluster.observe.view.key_operation import truncate_label
 from cluster.observe.wording.commands import (
     accept_loss_command,
 )
+from cluster.util.percentages import format_percent
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding

@@ -11,14 +11,11 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence, Set
 from typing import Final
 
-from cluster.analysis.percentages import format_percent
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.grouping import group_pairs
+from cluster.observe.rings.ring_ranges import fraction_with_different_owners, ownership_fractions
 from cluster.observe.view.format import counted, joined
-from cluster.observe.view.rings.ring_ranges import (
-    fraction_with_different_owners,
-    ownership_fractions,
-)
+from cluster.util.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.observer.observed import RingLayout

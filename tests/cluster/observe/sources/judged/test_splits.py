@@ -28,7 +28,7 @@ from tests.cluster.observe.sources.judged.parting import (
 )
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
-from tui.screens.overview import screen as home
+from tui.tabs.overview import screen as home
 
 
 @pytest.mark.parametrize("links", [HALVES, WHOLE])

@@ -14,8 +14,8 @@ from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.store.ring import build_ring, partition_of
 from tests.tui.narrator import names, table
-from tests.tui.screens.ring_scenes import cluster_of, redis
 from tests.tui.story import KILLED, SECOND, removed_story, scene_at, split_story
+from tests.tui.tabs.ring_scenes import cluster_of, redis
 from tui.scene import Scene
 
 

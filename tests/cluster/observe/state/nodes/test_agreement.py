@@ -46,8 +46,8 @@ from tests.tui.story import (
     view_at,
 )
 from tui.scene import Scene
-from tui.screens.members.gossip_tree import latest_membership_change
-from tui.screens.members.screen import paint
+from tui.tabs.members.gossip_tree import latest_membership_change
+from tui.tabs.members.screen import paint
 
 N3 = NodeId("n3")
 

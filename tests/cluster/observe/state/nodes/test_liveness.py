@@ -55,5 +55,6 @@ def test_ring_legend_has_no_doubt_about_a_stopped_node(fault: str) -> None:
 
 def test_no_check_or_screen_interprets_an_exit_itself() -> None:
     package = Path(scene.__file__).parent
-    paths = [p for part in ("status", "explain", "screens") for p in (package / part).rglob("*.py")]
+    parts = ("tabs", "sheets", "panels", "chrome", "glossary", "explain")
+    paths = [path for part in parts for path in (package / part).rglob("*.py")]
     assert not [path for path in paths if _TEST_OF_EXIT.search(path.read_text(encoding="utf-8"))]

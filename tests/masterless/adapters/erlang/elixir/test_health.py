@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.observe.view.rings.ring_ranges import build_layout
+from cluster.observe.rings.ring_ranges import build_layout
 from cluster.values.observer.observed import NamedProcess
 from masterless.adapters.erlang.dist.terms import Atom, Improper, Map, Pid
 from masterless.adapters.erlang.elixir.health.checker import CONVERGES_US, ApplicationHealthChecker

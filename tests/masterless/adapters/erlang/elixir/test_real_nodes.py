@@ -5,8 +5,8 @@ from time import monotonic
 
 import pytest
 
-from cluster.observe.view.rings.phash2 import libring_position
-from cluster.observe.view.rings.ring_ranges import owners_of, range_index_at
+from cluster.observe.rings.phash2 import libring_position
+from cluster.observe.rings.ring_ranges import owners_of, range_index_at
 from tests.masterless.adapters.erlang.beams import ERLANG
 from tests.masterless.adapters.erlang.polling import until
 

@@ -14,9 +14,9 @@ from masterless.cli.text.status import status_text
 from tests.masterless.adapters.redis.recorded import Recorded
 from tests.masterless.adapters.scenario import reschedule
 from tui.draw.frame import style_by_id
-from tui.screens.panels.cluster_picture.summary import summarise_cluster
-from tui.screens.registry import paint_screen
-from tui.screens.ring import screen as ring_tab
+from tui.panels.ring.summary import summarise_cluster
+from tui.tabs.registry import paint_screen
+from tui.tabs.ring import screen as ring_tab
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,7 @@ from masterless.cli.text.status import status_text
 from masterless.cli.text.status_report import predict_outage
 from tests.masterless.adapters.redis.recorded import Recorded
 from tui.explain.ring_state import ring_state
-from tui.screens.registry import paint_screen
+from tui.tabs.registry import paint_screen
 
 MASTER, REPLICA = "127.0.0.1:7801", "127.0.0.1:7804"
 SYNCING = {"master_link_status": "down", "master_sync_in_progress": "1", "uptime_in_seconds": "15"}

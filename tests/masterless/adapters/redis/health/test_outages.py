@@ -13,8 +13,8 @@ from masterless.cli.text.status import _node_rows
 from masterless.cli.text.status_report import predict_outage
 from tests.masterless.adapters.redis.recorded import Recorded
 from tests.masterless.adapters.redis.scenarios import outages
-from tui.screens.overview import screen as home
-from tui.screens.ring import screen as ring
+from tui.tabs.overview import screen as home
+from tui.tabs.ring import screen as ring
 
 DOWN = "queries-refused/cluster-down"
 ALARMS = {

@@ -1,0 +1,1 @@
+"""The event log: its rows, their grouping under recovery stages, and the Events panel."""

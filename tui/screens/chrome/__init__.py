@@ -1,1 +1,0 @@
-"""The rows around every screen: tabs, verdict, timeline, prompt and footer."""

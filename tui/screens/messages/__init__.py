@@ -1,1 +1,0 @@
-"""The Messages tab, and the Messages panel of the Overview."""

@@ -1,1 +1,0 @@
-"""The panels and drawing helpers that several tabs share."""

@@ -1,1 +1,0 @@
-"""The panels that lie over a screen: the help, the explanations and the start-up progress."""

@@ -1,1 +1,0 @@
-"""The Messages tab in step mode."""

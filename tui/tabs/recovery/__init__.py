@@ -1,0 +1,1 @@
+"""The Recovery tab."""
