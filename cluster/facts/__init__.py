@@ -24,7 +24,10 @@ To add a fact:
 5. To show it on the Messages tab, add it to `TRACED` in `cluster/observe/view/trace.py`, and
    describe it in `cluster/observe/stories/story_text.py`.
 
-To add a field to a fact:
+To report a current value of a node, add it to `ReportedFigures` in `cluster/values/figures.py`, which
+snapshots, periodic reports and the view already carry. docs/contributing/extending.md has the steps.
+
+To add any other field to a fact:
 
 1. Add it at the end, with a default that means "not reported", such as None. Recordings and nodes
    of earlier releases don't have the field.

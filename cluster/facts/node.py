@@ -8,8 +8,8 @@ import msgspec
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
-from cluster.values.availability import Availability
 from cluster.values.faults import Direction, FaultKind
+from cluster.values.figures import NO_FIGURES, ReportedFigures
 from cluster.values.key_names import KeyName
 from cluster.values.link_evidence import LinkEvidence
 from cluster.values.members import Address, Claim, MemberState, NodeId
@@ -196,8 +196,8 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """The node's tokens, secret and TLS. None for simulated nodes and earlier releases."""
     restarts: int | None = None
     """Number of earlier starts with this data directory. None for external systems and earlier releases."""
-    availability: Availability | None = None
-    """The requests that the node can't serve. None for external systems and earlier releases."""
+    figures: ReportedFigures = NO_FIGURES
+    """The node's current figures. A new figure belongs in `ReportedFigures`, and not in this fact."""
 
 
 class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
@@ -313,8 +313,8 @@ class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse")
     """Number of partitions in which the node has found a corrupt record that is not repaired yet."""
     protection: ProtectionState | None = None
     """The node's protections, as in `SnapshotTaken.protection`."""
-    availability: Availability | None = None
-    """The requests that the node can't serve, as in `SnapshotTaken.availability`."""
+    figures: ReportedFigures = NO_FIGURES
+    """The node's current figures, as in `SnapshotTaken.figures`."""
 
 
 class StallNoticed(Struct, frozen=True, array_like=True, tag="node.stall"):

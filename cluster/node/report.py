@@ -5,6 +5,8 @@ The totals are exact regardless of tracing. Each component reports its own indiv
 
 from __future__ import annotations
 
+from typing import Protocol, TypeVar
+
 from msgspec import Struct, field
 from msgspec.structs import replace
 
@@ -33,6 +35,7 @@ from cluster.protocol.store.listing import KeyLister
 from cluster.protocol.store.placement import Placement
 from cluster.protocol.store.transfer import Transfers
 from cluster.values.faults import FaultKind
+from cluster.values.figures import ReportedFigures
 from cluster.values.request_counts import RecentIntervals, RequestCounter
 from cluster.values.snapshot import LostPartitions, OperationRates, TreeComparison
 from cluster.version import VERSION
@@ -43,10 +46,11 @@ REFUSAL_REPORT_DELAY_US = 2 * SECOND
 REFUSAL_REPEAT_US = 600 * SECOND
 DROPS_REPORTED_PER_PULSE = 5
 """Maximum number of dropped packets that are reported individually per metrics interval."""
+_Report = TypeVar("_Report", bound=SnapshotTaken | PulseReported)
 
 
-class ReportSources(Struct, frozen=True):
-    """The components of a node that supply data for its reports."""
+class ReportSources(Protocol):
+    """The public components of `Node` that supply data for its reports, by their attribute names."""
 
     members: Membership
     placement: Placement
@@ -54,13 +58,10 @@ class ReportSources(Struct, frozen=True):
     coordinator: Coordinator
     transfers: Transfers
     drain: Drain
-    records: Records
     antientropy: AntiEntropy
     rooms: RoomService
     topics: Topics
-    protocols: PeerProtocols
     lister: KeyLister
-    availability: AvailabilityCheck
 
 
 class NodeStatusReporter(Struct):
@@ -69,6 +70,9 @@ class NodeStatusReporter(Struct):
     out: Outbox
     config: Config
     sources: ReportSources
+    records: Records
+    protocols: PeerProtocols
+    availability: AvailabilityCheck
     pid: int = 0
     started_at: int = 0
     measured: ProcessMeasured = field(default_factory=lambda: ProcessMeasured(0, 0))
@@ -162,7 +166,7 @@ class NodeStatusReporter(Struct):
         if self.sources.members.options.differs_from_cluster:
             # Its ring is wrong, and might omit the only replica of a key.
             partitions = tuple(range(self.config.ring.partitions))
-        return sum(map(self.sources.records.keys, partitions))
+        return sum(map(self.records.keys, partitions))
 
     def _merkle_comparisons(self) -> tuple[TreeComparison, ...]:
         """Return the latest results of comparing Merkle trees with peers. The result is empty in
@@ -186,11 +190,52 @@ class NodeStatusReporter(Struct):
         unverified = transfers.source.damaged.union(transfers.corrupt_copies.relied_on)
         return len(unverified | self.sources.lister.damaged_partitions())
 
+    def _figures(self) -> ReportedFigures:
+        """Return the node's current figures. Every periodic report calls this, so it must be cheap."""
+        return ReportedFigures(
+            availability=self.availability.report(self.measured),
+        )
+
+    def _with_shared_fields(self, report: _Report) -> _Report:
+        """Return the report with the optional fields that snapshots and metrics reports share."""
+        out, sources, measured = self.out, self.sources, self.measured
+        return replace(
+            report,
+            trees=self._merkle_comparisons(),
+            room_code=sources.rooms.loaded_code_summary(),
+            disk_error=self.disk_error,
+            disk_full=self.disk_full,
+            disk_cause=self.disk_cause,
+            disk_usage=measured.disk_usage,
+            protection=measured.protection,
+            new_disks=sources.members.replaced.member_names(),
+            unproven=len(sources.transfers.unproven),
+            recent=self.operations.summarize(out.now),
+            path_problems=measured.path_problems,
+            voting=sources.coordinator.policy.voting_state(),
+            lost_partitions=self._lost_partitions(),
+            other_clusters=sources.members.other_clusters.status_rows(),
+            discarded_writes=sources.coordinator.policy.discarded_writes(),
+            blocked_keys=sources.coordinator.policy.blocked_keys(),
+            repeated_restarts=sources.members.restarts.status_rows(out.now),
+            returned_empty=self._has_returned_empty(),
+            held_timers=out.hold.timers,
+            hold_expired_at=out.hold.expired_at,
+            cluster_options=sources.members.options.cluster_options,
+            has_wrong_options=sources.members.options.differs_from_cluster,
+            awaited_members=sources.coordinator.admission.awaited_members(),
+            rejoin_wait=sources.coordinator.admission.describe_wait(),
+            refused_nodes=self.protocols.refused_nodes(),
+            unseen_members=sources.coordinator.reads.unseen_members(),
+            damaged_partitions=self._count_damaged_partitions(),
+            figures=self._figures(),
+        )
+
     def snapshot(self) -> SnapshotTaken:
         """Return a snapshot of the node's complete state."""
         sources = self.sources
         own = sources.members.own_claim
-        return SnapshotTaken(
+        snapshot = SnapshotTaken(
             name=own.name,
             incarnation=own.incarnation,
             profile=self.config.profile,
@@ -209,32 +254,15 @@ class NodeStatusReporter(Struct):
             link_faults=dict(self.link_faults),
             healed_faults=dict(self.healed_faults),
             faults_allowed=self.config.faults_allowed,
-            disk_error=self.disk_error,
-            disk_full=self.disk_full,
-            disk_cause=self.disk_cause,
             transfers=sources.transfers.status_rows(),
-            trees=self._merkle_comparisons(),
             drain=sources.drain.progress(),
             architecture=self.config.architecture.kind,
             followed_master=sources.coordinator.policy.rule(),
             rooms=tuple(sources.rooms.status_rows()),
-            room_code=sources.rooms.loaded_code_summary(),
-            keys_by_partition=tuple(map(sources.records.keys, range(self.config.ring.partitions))),
+            keys_by_partition=tuple(map(self.records.keys, range(self.config.ring.partitions))),
             cluster=format_cluster_name(self.config.cluster, self.out.identity),
             other_secrets=dict(self.other_secrets),
-            new_disks=sources.members.replaced.member_names(),
-            unproven=len(sources.transfers.unproven),
-            recent=self.operations.summarize(self.out.now),
-            path_problems=self.measured.path_problems,
-            disk_usage=self.measured.disk_usage,
-            protection=self.measured.protection,
             clock_step_us=self.measured.clock_step_us,
-            voting=sources.coordinator.policy.voting_state(),
-            lost_partitions=self._lost_partitions(),
-            other_clusters=sources.members.other_clusters.status_rows(),
-            discarded_writes=sources.coordinator.policy.discarded_writes(),
-            blocked_keys=sources.coordinator.policy.blocked_keys(),
-            repeated_restarts=sources.members.restarts.status_rows(self.out.now),
             is_joining=sources.members.is_joining,
             restored_keys=self.restored_keys,
             links=sources.members.links,
@@ -242,21 +270,11 @@ class NodeStatusReporter(Struct):
             options_differ=sources.members.options.has_differing_peer()
             or sources.members.options.differs_from_cluster,
             options_error=sources.members.options.error(),
-            cluster_options=sources.members.options.cluster_options,
-            has_wrong_options=sources.members.options.differs_from_cluster,
-            awaited_members=sources.coordinator.admission.awaited_members(),
-            rejoin_wait=sources.coordinator.admission.describe_wait(),
-            refused_nodes=sources.protocols.refused_nodes(),
-            unseen_members=sources.coordinator.reads.unseen_members(),
-            damaged_partitions=self._count_damaged_partitions(),
-            availability=sources.availability.report(self.measured),
             version=VERSION,
             restarts=self.restarts,
             founders=self.config.architecture.founders,
-            returned_empty=self._has_returned_empty(),
-            held_timers=self.out.hold.timers,
-            hold_expired_at=self.out.hold.expired_at,
         )
+        return self._with_shared_fields(snapshot)
 
     def _take_operation_rates(self) -> OperationRates:
         rates = self.sources.coordinator.operations.latencies.take_interval_rates()
@@ -296,44 +314,17 @@ class NodeStatusReporter(Struct):
             lag_us=measured.lag_us,
             resident_bytes=measured.resident_bytes,
             health=sources.members.health.score,
-            trees=self._merkle_comparisons(),
             corrupt_entries=self.corrupt_entries,
             queue=sources.coordinator.policy.queued(),
             delivered=out.delivered,
             rooms=sources.rooms.take_metrics(),
-            room_code=sources.rooms.loaded_code_summary(),
             topics=sources.topics.subscribers.topic_metrics(out.published, measured.missed),
             bytes_by_kind=measured.bytes_by_kind,
             round_trips=round_trips,
             disk_bytes=measured.disk_bytes,
-            disk_usage=measured.disk_usage,
-            protection=measured.protection,
-            disk_error=self.disk_error,
-            disk_full=self.disk_full,
-            disk_cause=self.disk_cause,
-            new_disks=sources.members.replaced.member_names(),
-            unproven=len(sources.transfers.unproven),
-            recent=self.operations.summarize(out.now),
-            path_problems=measured.path_problems,
-            voting=sources.coordinator.policy.voting_state(),
-            lost_partitions=self._lost_partitions(),
-            other_clusters=sources.members.other_clusters.status_rows(),
-            discarded_writes=sources.coordinator.policy.discarded_writes(),
-            blocked_keys=sources.coordinator.policy.blocked_keys(),
-            repeated_restarts=sources.members.restarts.status_rows(out.now),
-            returned_empty=self._has_returned_empty(),
-            held_timers=self.out.hold.timers,
-            hold_expired_at=self.out.hold.expired_at,
             options_warning=out.options_warning,
-            cluster_options=sources.members.options.cluster_options,
-            has_wrong_options=sources.members.options.differs_from_cluster,
-            awaited_members=sources.coordinator.admission.awaited_members(),
-            rejoin_wait=sources.coordinator.admission.describe_wait(),
-            refused_nodes=sources.protocols.refused_nodes(),
-            unseen_members=sources.coordinator.reads.unseen_members(),
-            damaged_partitions=self._count_damaged_partitions(),
-            availability=sources.availability.report(self.measured),
         )
+        report = self._with_shared_fields(report)
         out.emit(report)
         out.options_warning = ""
         sources.members.links = sources.members.links.after_report(report, out.now)

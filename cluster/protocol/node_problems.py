@@ -32,7 +32,7 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
     losses = {report.state for report in state.lost_partitions or ()}
     voting, rooms = state.voting, state.room_code or RoomCode()
     protection = state.protection or ProtectionState()
-    links = state.availability or Availability()
+    links = state.figures.availability or Availability()
     unproven = [state.name] if state.unproven else []
     claims = (member.claim for member in state.members if not member.claim.is_forcibly_removed)
     departed = {claim.name for claim in claims if claim.state is MemberState.LEFT}
@@ -80,7 +80,7 @@ def knows_of_alarm(state: SnapshotTaken) -> bool:
         return True
     if state.rejoin_wait or any(each.is_crash_loop for each in state.repeated_restarts):
         return True
-    if state.availability is not None and state.availability.silent_peers:
+    if state.figures.availability is not None and state.figures.availability.silent_peers:
         return True
     expected_states = (MemberState.ALIVE, MemberState.LEFT)
     return any(member.claim.state not in expected_states for member in state.members)

@@ -123,7 +123,7 @@ def _with_reported_state(
         unseen_members=report.unseen_members,
         damaged_partitions=report.damaged_partitions,
         rejoin_wait=report.rejoin_wait,
-        availability=report.availability,
+        figures=report.figures,
     )
 
 
@@ -330,8 +330,7 @@ def apply_ring_change(node: NodeView, fact: Fact, payload: RingChanged) -> NodeV
 
 def apply_master_change(node: NodeView, rule: FollowedMaster) -> NodeView:
     """Return the row with another master, and without the failures that it reported before."""
-    availability = node.availability and node.availability.without_failures()
-    return replace(node, rule=rule, availability=availability)
+    return replace(node, rule=rule, figures=node.figures.without_failures())
 
 
 def apply_partition_received(node: NodeView, _: Fact, payload: PartitionFilled) -> NodeView:

@@ -24,7 +24,7 @@ def with_own_quorums(
             node,
             read_quorum=node.read_quorum and (quorums.r or node.read_quorum),
             write_quorum=node.write_quorum and (quorums.w or node.write_quorum),
-            availability=node.availability and node.availability.without_failures(),
+            figures=node.figures.without_failures(),
         )
         for name, node in view.nodes.items()
     }

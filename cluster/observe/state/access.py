@@ -117,7 +117,7 @@ class Group(NamedTuple):
     def _failures_of(self, name: NodeId, now: int) -> Availability:
         """Return a node's own report, unless it might precede a change that is still spreading."""
         node = self.view.nodes[name]
-        report = node.availability
+        report = node.figures.availability
         if report is None or not (report.unreadable or report.unwritable):
             return _NO_FAILURES
         if not accepts_requests(node) or _has_just_changed(self.view, now):

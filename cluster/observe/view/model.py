@@ -34,7 +34,7 @@ from cluster.observe.view.leader_history import LeaderHistory
 from cluster.observe.view.lost_hints import LostHints
 from cluster.observe.view.rooms import NodeKey, RoomsView
 from cluster.observe.view.trace import Trace
-from cluster.values.availability import Availability
+from cluster.values.figures import NO_FIGURES, ReportedFigures
 from cluster.values.members import NOBODY, STOPPED, Address, MemberState, NodeId, is_announced_stop
 from cluster.values.observer.certificates import ObservedCertificate
 from cluster.values.observer.evidence import Evidence
@@ -472,8 +472,8 @@ class NodeView(Struct, frozen=True, gc=False):
     """The version of the node's software, if it reports one."""
     restarts: int | None = None
     """Number of earlier starts with the node's data directory, if it reports them."""
-    availability: Availability | None = None
-    """The requests that the node can't serve, if it reports them."""
+    figures: ReportedFigures = NO_FIGURES
+    """The figures of the node's latest snapshot or periodic report."""
 
     @property
     def timestamps_ahead_us(self) -> int:

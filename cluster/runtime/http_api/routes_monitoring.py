@@ -102,7 +102,7 @@ def not_ready_reason(state: SnapshotTaken) -> str:
 def _reachable_members(state: SnapshotTaken) -> set[NodeId]:
     """Return the members that the node can send requests to, including the node itself."""
     blocked = {problem.peer for problem in state.path_problems if problem.kind == "tcp-blocked"}
-    blocked.update(state.availability.silent_peers if state.availability else ())
+    blocked.update(state.figures.availability.silent_peers if state.figures.availability else ())
     claims = (member.claim for member in state.members)
     running = {claim.name for claim in claims if claim.state <= MemberState.SUSPECT}
     return (running - blocked) | {state.name}

@@ -18,6 +18,7 @@ from cluster.observe.view.model import ClusterView
 from cluster.protocol.inputs import AcceptLossCommand, LeaveCommand
 from cluster.protocol.node_problems import OVERDUE_US, knows_of_alarm, problems_by_code
 from cluster.values.availability import Availability
+from cluster.values.figures import ReportedFigures
 from cluster.values.members import Address, NodeId
 from cluster.values.protection import ProtectionState, TokenFileProblem
 from cluster.values.snapshot import (
@@ -102,7 +103,7 @@ def test_room_that_several_nodes_report_counts_once():
 
 
 def test_silent_peer_is_a_problem_and_an_alarm_of_the_gauge():
-    (snapshot, *_) = snapshots_with({"availability": Availability(silent_peers=(N2,))})
+    (snapshot, *_) = snapshots_with({"figures": ReportedFigures(Availability(silent_peers=(N2,)))})
     assert exported([snapshot]) == {"partial-link"}
     assert knows_of_alarm(snapshot.payload)
 

@@ -28,10 +28,12 @@ def absent_keepers(live: Sequence[NodeView]) -> tuple[NodeId, ...]:
 
 def _awaits_only_running_keepers(node: NodeView, live: Sequence[NodeView]) -> bool:
     """Return whether a node awaits members only because it is cut off from a running one."""
-    keepers = node.availability.stopped_keepers if node.availability else ()
+    keepers = node.figures.availability.stopped_keepers if node.figures.availability else ()
     running = {peer.name for peer in live}
     for peer in live:
-        if peer.availability is not None and not peer.awaited_members:  # It has heard from them.
+        if (
+            peer.figures.availability is not None and not peer.awaited_members
+        ):  # It has heard from them.
             running.update(name for name, each in peer.beliefs.items() if each.state is ALIVE)
     return bool(keepers) and running.issuperset(keepers) and not node.rejoin_wait
 

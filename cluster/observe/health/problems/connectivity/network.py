@@ -98,7 +98,9 @@ def blocked_ports(assessment: Assessment) -> list[ReportedPathProblem]:
     return [
         ReportedPathProblem(node.name, problem)
         for node in assessment.live_nodes
-        for problem in (node.availability.blocked_ports if node.availability else ())
+        for problem in (
+            node.figures.availability.blocked_ports if node.figures.availability else ()
+        )
         if not _is_due_to_fault_or_outage(assessment, node, problem)
         and not _might_be_random_loss(assessment, ReportedPathProblem(node.name, problem))
     ]

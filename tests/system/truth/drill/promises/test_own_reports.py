@@ -11,6 +11,7 @@ from cluster.observe.health.findings import assess_health
 from cluster.protocol.messages import UpdateRequest
 from cluster.protocol.records.crdt import CounterAdd
 from cluster.values.availability import Availability
+from cluster.values.figures import ReportedFigures
 from cluster.values.snapshot import PathProblem
 from tests.system.truth.data import key_per_partition
 from tests.system.truth.drill.cluster import PARTITIONS, Vantage
@@ -32,7 +33,7 @@ def idle_cluster(*steps: str, nodes: int = 5, architecture: str = "masterless") 
 
 def reports(cluster: CutCluster) -> dict[str, Availability]:
     nodes = cluster.view_from(Vantage("all")).nodes
-    return {name: nodes[name].availability for name in cluster.running}
+    return {name: nodes[name].figures.availability for name in cluster.running}
 
 
 def alarm_names(cluster: CutCluster) -> list[str]:
@@ -108,7 +109,7 @@ def test_update_is_not_forwarded_to_a_silent_peer() -> None:
 def test_own_report_is_an_alarm_although_the_peers_see_no_cause() -> None:
     cluster = idle_cluster(nodes=3)
     view = cluster.view_from(Vantage("all"))
-    failing = replace(view.nodes["n2"], availability=Availability(3, 0, "its reason"))
+    failing = replace(view.nodes["n2"], figures=ReportedFigures(Availability(3, 0, "its reason")))
     report = assess_health(replace(view, nodes={**view.nodes, "n2": failing}), cluster.now)
     alarms = [(each.subcode, each.nodes, each.cause) for each in report.alarms]
     assert alarms == [("node-cannot-serve", ("n2",), "its reason")]
