@@ -1,13 +1,14 @@
-"""What a step of the guided demo asks of the painters. `tui.scene.Narration` carries these values."""
+"""`Narration`: what a step of the guided demo says, and what it asks of the painters."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from cluster.config import ArchitectureName
 from cluster.observe.stories.story import CausalTrace
 from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.view.names import Action
 from cluster.values.members import NodeId
 
 
@@ -77,3 +78,80 @@ class ShownRead(NamedTuple):
     """The values that each node reported just before the read, because a trace has no values."""
     is_stale: bool
     """Whether the answer lacks the latest write, which the cluster had acknowledged."""
+
+
+View = Literal[
+    "ranking",
+    "ring",
+    "membership",
+    "messages",
+    "recovery",
+    "summary",
+    "siblings",
+    "moves",
+    "designs",
+]
+"""A part of the screen that a step can light. `siblings` is on the Keys tab, `moves` is on the Ring
+tab, and `designs` is on the Compare tab. The others are on the Overview.
+"""
+
+
+class StepCaption(NamedTuple):
+    """The two sentences of a guided step. Both are empty while its result is awaited."""
+
+    events: tuple[str, ...] = ("",)
+    """Wordings of what has happened, longest first."""
+    rules: tuple[str, ...] = ("",)
+    """Wordings of the sentence to remember, longest first."""
+    term: str = ""
+    """The words to emphasize in the rule."""
+
+
+class Narration(NamedTuple):
+    """The guide strip of the demo, which `tui.dashboard.demo.narration` writes. A tuple of texts has
+    several wordings, longest first.
+    """
+
+    step: tuple[str, ...]
+    """The next step. The first `key_count` pairs of `|` enclose keys."""
+    key_count: int = 0
+    click: Action | None = None
+    """The effect of a click on the step."""
+    heading: tuple[str, ...] = ()
+    """The position on the path, such as "Experiment 2 of 6: the network splits"."""
+    dots: tuple[int, int] = (0, 0)
+    """The number of steps that have been made, and the number of all steps."""
+    hold: tuple[str, ...] = ()
+    """The sentence that says what is waiting, and what would otherwise happen."""
+    failures: tuple[str, ...] = ()
+    """The sentence that counts the failed requests. It displaces every other remark."""
+    note: tuple[str, ...] = ()
+    """A sentence that explains a failed request, or the early end of an experiment."""
+    caption: StepCaption | None = None
+    """What has just happened, and the rule. If it is None, the strip has only the next step, above
+    the full dashboard.
+    """
+    experiment: str = ""
+    """The name of the experiment on the screen, or an empty string."""
+    focus: tuple[View, ...] = ()
+    """The views that matter now. If there are none, no view is muted."""
+    proof: tuple[str, ...] = ()
+    """The measurements that the verdict adds."""
+    figures: tuple[str, ...] = ()
+    """The live figures that the footer adds."""
+    began: int = 0
+    """The start of the experiment, and therefore of the timeline."""
+    picture: StepPicture = StepPicture()
+    read: ShownRead | None = None
+    """The read that the Messages panel draws."""
+    write: CausalTrace | None = None
+    """The experiment's latest write."""
+    summary: tuple[tuple[str, str], ...] = ()
+    """The problem and the technique of each experiment that reached its result."""
+    further_topics: tuple[str, ...] = ()
+    """The lines below the summary, which say where to learn more."""
+    omits: Omissions = Omissions()
+    is_alarmed: bool = False
+    """Whether the cluster has an alarm that the experiment doesn't explain."""
+    steps_back: int = 0
+    """The distance of an earlier screen from the live one."""

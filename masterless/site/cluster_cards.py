@@ -26,7 +26,8 @@ from tui.explain.followed import followed_copies
 from tui.explain.forecast import upcoming_events
 from tui.explain.pictured_story import pictured_story
 from tui.panels.stages.walk_panel import stop_title
-from tui.scene import Scene, WalkStop
+from tui.scene import Scene
+from tui.stage_state import WalkStop
 
 CAPTION: Final = "masterless · a live, simulated database"
 TITLE: Final = "Can you make it lose data?"

@@ -13,13 +13,14 @@ from typing import Final
 from cluster.config import RingConfig
 from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.data.placement_rule import Ranking, partition_ranking
+from cluster.observe.view.model import ClusterView
 from cluster.protocol.store.ring import build_ring, key_hash, partition_of, rendezvous_score_percent
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
 from tui.panels.ownership.score_bars import paint_score_bars
-from tui.scene import Scene, node_colour_index
+from tui.scene import Scene
 
 WIDE_PANELS: Final = ("modulo", "scores", "ranking", "moves")
 """The panels that replace the cluster picture. `ranking` is `scores` with the winners marked."""
@@ -178,7 +179,7 @@ def _paint_partition_moves(
             frame.text(box.x, y, f"{size} nodes", "muted")
             for x, name in zip(range(left, box.right, column), names[band], strict=False):
                 label = name if len(name) < column else name[-1]
-                colour = f"owner{node_colour_index(scene.view, name)}"
+                colour = f"owner{_node_colour_index(scene.view, name)}"
                 frame.text(x, y, label.ljust(min(column, 2)), "badge", bg=colour, bold=True)
         frame.text(box.x, top + 2 * pitch, "moved", "muted")
         marks = "".join(("▲" if each else "").ljust(column) for each in moved[band])
@@ -235,3 +236,10 @@ def _paint_hash_scores(
         if moves:
             texts = (f"moved {moves}", moves, moves.replace(" → ", "→"), "moved")
             frame.text(x + 1, y, first_fitting(texts, inner.right - x - 1), "warn")
+
+
+def _node_colour_index(view: ClusterView, name: NodeId) -> int:
+    """Return the number of a node's colour, from 0 to 7. The theme calls that colour `owner{hue}`.
+    The colours repeat after eight nodes.
+    """
+    return list(view.nodes).index(name) % 8 if name in view.nodes else 7

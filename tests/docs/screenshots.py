@@ -65,6 +65,7 @@ from tests.tui.export.readme_animation import (
     stale_read_frame,
     use_keys_of_real_demo,
 )
+from tui.compare_state import CompareState
 from tui.dashboard.demo.capabilities import Permissions
 from tui.dashboard.demo.narration import narrate
 from tui.dashboard.demo.progress import Progress
@@ -73,7 +74,7 @@ from tui.dashboard.key_tab.key_operations import choose_coordinator
 from tui.draw.frame import Frame
 from tui.explain.stage_selection import selection_of
 from tui.export.files import render_animated_svg
-from tui.scene import CompareState, Scene
+from tui.scene import Scene
 from tui.step_mode import StepModeView
 from tui.tabs.registry import paint_screen
 

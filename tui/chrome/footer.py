@@ -20,7 +20,8 @@ from tui.chrome.tabs import BAR
 from tui.draw.frame import Button, Frame
 from tui.draw.panel import first_fitting, fit, paste_with_click_targets
 from tui.draw.wrapping import fit_sentence, wrap
-from tui.scene import Scene, format_clock
+from tui.explain.time_of_day import format_clock
+from tui.scene import Scene
 
 FooterPart = tuple[str, str, Action | None]
 """A piece of footer text, its colour role, and the action that a click performs."""

@@ -18,7 +18,8 @@ from cluster.util.text_width import text_width
 from tui.chrome.layout import TIMELINE_MIN_HEIGHT
 from tui.draw.frame import Button, ColourRole, Frame, StyledVariants
 from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
-from tui.scene import Narration, Scene, StepCaption
+from tui.guided import Narration, StepCaption
+from tui.scene import Scene
 
 GUIDED_MIN: Final = Box(0, 0, 80, 24)
 """The smallest window in which the strip tells the story."""

@@ -7,7 +7,8 @@ from typing import NamedTuple
 from cluster.observe.state.nodes.connection import is_disconnected
 from cluster.util.glyphs import SETS, convert_for_glyph_set
 from tui.draw.frame import Button, Frame
-from tui.scene import Scene, format_clock
+from tui.explain.time_of_day import format_clock
+from tui.scene import Scene
 
 """Prefixes of the playback speeds below real time."""
 

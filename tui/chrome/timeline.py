@@ -22,7 +22,8 @@ from tui.chrome.indicator import paint_indicator_and_get_left_x, playback_indica
 from tui.chrome.source_labels import DataSourceLabel, paint_labels
 from tui.draw.frame import Frame, TimeRange
 from tui.explain.mark_groups import group_marks, mark_of_group
-from tui.scene import Scene, format_clock
+from tui.explain.time_of_day import format_clock
+from tui.scene import Scene
 
 _IMPORTANCE: Final = (
     "suspect", "back", "heal", "user", "key", "slide", "cue", "claim", "dead", "fault",

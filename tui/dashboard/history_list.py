@@ -17,7 +17,8 @@ from tui.dashboard.pointer import LinkNavigator
 from tui.dashboard.state import DashboardState
 from tui.draw.frame import ScreenLink
 from tui.panels.history import RowKey, format_moment, keyed_rows, position_of
-from tui.scene import Scene, StageSelection
+from tui.scene import Scene
+from tui.stage_state import StageSelection
 
 NO_LIST: Final = "Only inspect keeps a history. Press 6 for the events."
 NO_MOMENT: Final = "This has no stages, and the dashboard has no picture of that time."

@@ -13,13 +13,13 @@ from cluster.observe.view.names import Action
 from cluster.runtime.tasks import TaskSet
 from cluster.sim.workers import WorkerDiedError, WorkFailedError, start_worker
 from cluster.values.action_history import ActionHistory
+from tui.compare_state import RerunState
 from tui.dashboard.compare_player import start_failure
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.key_tab.key_operations import KeyOperationRunner
 from tui.dashboard.state import DashboardState
 from tui.explain.rerun import plan_rerun, rerun_refusal
 from tui.keymap import BY_ACTION
-from tui.scene import RerunState
 
 SIMULATION: Final = "cluster.experiments.compare.rerun_simulation:simulate_rerun"
 NICE: Final = 5

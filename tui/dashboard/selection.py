@@ -39,7 +39,8 @@ from tui.explain.stage_selection import STAGE_TARGET, adjacent_stage, clicked_st
 from tui.explain.story_pictures import picture_entries
 from tui.keymap import SCREENS
 from tui.panels.history import RowKey
-from tui.scene import Scene, StageSelection, has_stage_pictures
+from tui.scene import Scene, has_stage_pictures
+from tui.stage_state import StageSelection
 from tui.story_selection import (
     EMPTY_SELECTION,
     TraceSelection,

@@ -24,7 +24,8 @@ from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState
 from tui.explain.stage_selection import selection_of
 from tui.explain.stages import displayed_incident, scene_incident
-from tui.scene import Scene, WalkStop, can_walk
+from tui.scene import Scene, can_walk
+from tui.stage_state import WalkStop
 
 NO_HISTORY: Final = "The history starts after this failure. ← and → show its stages."
 NOT_BEGUN: Final = "That stage hasn't happened."

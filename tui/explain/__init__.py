@@ -23,6 +23,7 @@ Other modules
   measured results.
 - `lasting`, `background` and `expected` decide what is too brief or too ordinary to mention.
 - `filtering`, `stage_selection` and `followed_process` apply the viewer's filter and selection.
+- `time_of_day` formats a time in the viewer's zone.
 - `path_pictures` names the pictures of the demo's path in a frame, so that the tests can find them.
 
 Invariants

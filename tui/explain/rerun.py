@@ -25,9 +25,9 @@ from cluster.values.fault_actions import FaultAction
 from cluster.values.faults import FAULTS
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NOBODY, NodeId
+from tui.compare_state import RerunState
 from tui.draw.frame import ColourRole, StyledSpan
 from tui.explain.cart_texts import FATE_ROLES
-from tui.scene import RerunState
 
 NODE_COUNTS: Final = range(3, 10)
 _REPORT_DELAY_US: Final = 2 * SECOND

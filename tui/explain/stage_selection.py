@@ -13,7 +13,8 @@ from cluster.observe.state.incident_accounts import IncidentAccount
 from cluster.observe.view.model import ClusterView
 from tui.draw.frame import ScreenLink
 from tui.explain.stages import current_stage_index, displayed_incident
-from tui.scene import Scene, StageSelection
+from tui.scene import Scene
+from tui.stage_state import StageSelection
 from tui.story_selection import STORY_TARGET, TraceSelection, apply_trace_click
 
 STAGE_TARGET: Final = "stage/"

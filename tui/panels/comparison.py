@@ -16,6 +16,7 @@ from cluster.experiments.compare.results import (
     format_duration,
 )
 from cluster.util.glyphs import SETS
+from tui.compare_state import CompareState
 from tui.draw.axis import TimeAxis
 from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.panel import (
@@ -36,7 +37,7 @@ from tui.pictures.outcome_strip import (
     paint_fault_markers,
     strip_of_buckets,
 )
-from tui.scene import CompareState, Scene
+from tui.scene import Scene
 
 NAME: Final = 11
 """Width in columns of the architecture names."""

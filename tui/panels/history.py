@@ -22,7 +22,8 @@ from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.draw.table import Column, paint_table
 from tui.draw.wrapping import fit_sentence
 from tui.explain.ring_state import short_node_labels
-from tui.scene import Scene, format_clock
+from tui.explain.time_of_day import format_clock
+from tui.scene import Scene
 
 ROW_TARGET: Final = "trouble/"
 """Prefix of a row's key in a click target."""

@@ -7,7 +7,8 @@ from typing import Final
 
 from tui.draw.frame import CellStyle, Frame, StyleId, intern_style, style_by_id
 from tui.draw.panel import Box
-from tui.scene import Scene, View
+from tui.guided import View
+from tui.scene import Scene
 
 _HEAVY: Final = "━┃┏┓┗┛┣┫"
 _DOUBLE: Final = "═║╔╗╚╝╠╣"

@@ -16,6 +16,7 @@ from cluster.experiments.compare.rerun import COMPARED_DESIGNS
 from cluster.values.key_requests import KeyRequest
 from tui.chrome.footer import paint_footer
 from tui.chrome.tabs import BAR
+from tui.compare_state import RerunState
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, fit
@@ -30,7 +31,7 @@ from tui.explain.rerun import (
     table_notes,
     write_label,
 )
-from tui.scene import RerunState, Scene, supports_half_blocks
+from tui.scene import Scene, supports_half_blocks
 
 TITLE: Final = "The same, with a master"
 _LABEL_WIDTH: Final = len("masterless ")

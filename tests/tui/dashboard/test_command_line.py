@@ -20,7 +20,7 @@ from tests.tui.headless import (
 from tests.tui.story import DEAD
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions
-from tui.scene import format_clock
+from tui.explain.time_of_day import format_clock
 
 
 @pytest.mark.slow

@@ -22,9 +22,10 @@ from cluster.values.key_requests import parse_request
 from tests.tui.dashboard.simulated_user import FIVE_NODES, SimulatedUser, simulated_user
 from tests.tui.headless import see
 from tests.tui.picture import assert_known_roles
+from tui.compare_state import RerunState
 from tui.dashboard import rerun_player
 from tui.explain.rerun import plan_rerun, rerun_refusal, row_of
-from tui.scene import RerunState, Scene
+from tui.scene import Scene
 from tui.sheets.rerun import paint_rerun
 
 QUIET = replace(FIVE_NODES, answers_per_s=0)

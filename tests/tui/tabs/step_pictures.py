@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from cluster.observe.view.names import ScreenName
 from cluster.util.glyphs import ascii_only
 from tests.tui.picture import assert_known_roles
-from tui.guided import STEP_OMISSIONS, StepPicture
-from tui.scene import Narration, Scene, StepCaption
+from tui.guided import STEP_OMISSIONS, Narration, StepCaption, StepPicture
+from tui.scene import Scene
 from tui.tabs.registry import paint_screen
 
 LARGE, SMALL, LOW = (120, 36), (80, 24), (170, 16)

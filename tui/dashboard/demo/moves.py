@@ -15,8 +15,7 @@ from cluster.observe.view.names import Action, ScreenName
 from tui.dashboard.demo.capabilities import Capabilities
 from tui.dashboard.demo.outcomes import Outcome
 from tui.dashboard.demo.situation import Side, Situation
-from tui.guided import StepPicture
-from tui.scene import View
+from tui.guided import StepPicture, View
 
 Operation = Literal[
     "kill", "start", "wipe", "split", "heal", "add", "write", "read", "release", "open", "look", "compare"

@@ -22,8 +22,8 @@ from tui.dashboard.demo.proof import failure_texts, live_figures, measured_proof
 from tui.dashboard.demo.remarks import countdown_texts, hold_texts, note_texts, position_texts
 from tui.dashboard.demo.situation import Situation, needed_repairs
 from tui.explain.expected import expected_findings
-from tui.guided import STEP_OMISSIONS, StepPicture
-from tui.scene import Narration, Scene, StepCaption
+from tui.guided import STEP_OMISSIONS, Narration, StepCaption, StepPicture
+from tui.scene import Scene
 
 _PATH_TABS: Final[tuple[ScreenName, ...]] = ("overview", "key", "ring", "compare")
 """The tabs on which steps take place. The others have a strip only while an experiment waits."""

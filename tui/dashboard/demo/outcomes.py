@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from tui.dashboard.demo.situation import Situation
-from tui.scene import StepCaption
+from tui.guided import StepCaption
 
 
 @dataclass(frozen=True)

@@ -18,8 +18,9 @@ from tui.draw.panel import Box, first_fitting
 from tui.draw.wrapping import fit_sentence
 from tui.explain.filtering import filtered_lines
 from tui.explain.ring_state import short_node_labels
+from tui.explain.time_of_day import format_clock
 from tui.panels.parts import link_for_event_line
-from tui.scene import Scene, format_clock
+from tui.scene import Scene
 
 OFFSET_MAX_US: Final = 600_000_000
 """Largest offset from the start of an incident. Later rows show the clock time."""

@@ -21,8 +21,9 @@ from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.draw.table import paint_paragraphs
 from tui.explain.followed_process import Story, displayed_story
+from tui.explain.time_of_day import format_clock
 from tui.panels.messages.sequence_diagram import DiagramStyle, choose_lifelines, paint_diagram
-from tui.scene import Scene, format_clock
+from tui.scene import Scene
 
 _LOCAL_NOTICES: Final = (
     "messages within one node aren't visible",

@@ -25,9 +25,10 @@ from tui.explain.stages import (
     stage_explanation,
     stage_titles,
 )
+from tui.explain.time_of_day import format_clock
 from tui.panels.stages.checks import displayed_checks
 from tui.panels.stages.sides import paint_lines
-from tui.scene import Scene, format_clock
+from tui.scene import Scene
 
 INTRODUCTION: Final = (
     "When a node stops responding, this tab follows the cluster's recovery and measures each "

@@ -12,7 +12,8 @@ from tui.explain.lasting import has_poor_links
 from tui.explain.stage_pictures import stage_picture
 from tui.explain.stages import fault_label, stage_titles
 from tui.panels.stages.strip import paint_strip
-from tui.scene import Scene, WalkStop, can_walk
+from tui.scene import Scene, can_walk
+from tui.stage_state import WalkStop
 
 
 def walk_offer(scene: Scene, incident: IncidentAccount | None) -> list[StyledText]:

@@ -25,8 +25,9 @@ from tui.draw.frame import CellStyle, Frame
 from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
 from tui.draw.wrapping import wrap, wrap_items
 from tui.explain.fork_picture import ForkPicture, VersionCard
+from tui.explain.time_of_day import format_clock
 from tui.pictures.node_box import paint_centred
-from tui.scene import Scene, format_clock
+from tui.scene import Scene
 
 _COLUMNS: Final = 4
 _CARD_WIDTH_MIN: Final = 14

@@ -26,9 +26,10 @@ from tui.draw.wrapping import wrap
 from tui.explain.followed import highlighted_key
 from tui.explain.fork_picture import ForkPicture, fork_picture
 from tui.explain.ring_state import ring_state
+from tui.explain.time_of_day import format_clock
 from tui.panels.parts import TONE_ROLE
 from tui.panels.spotlight import spotlight
-from tui.scene import Scene, format_clock
+from tui.scene import Scene
 from tui.tabs.keys.external import paint_keys_screen
 from tui.tabs.keys.fork_panel import lay_out_fork, paint_fork_panel
 from tui.tabs.keys.key_list import paint_key_list

@@ -12,7 +12,8 @@ from cluster.util.glyphs import SETS
 from cluster.util.text_width import text_width
 from tui.draw.frame import Frame, ScreenLink
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
-from tui.scene import Scene, format_clock
+from tui.explain.time_of_day import format_clock
+from tui.scene import Scene
 
 
 def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:

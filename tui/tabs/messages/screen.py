@@ -17,9 +17,10 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, dim_legend_entries, fit, paint_panel, paste_with_click_targets
 from tui.explain.followed import find_own_read
 from tui.explain.story_pictures import selected_picture
+from tui.explain.time_of_day import format_clock
 from tui.panels.external.traffic import paint_traffic_screen
 from tui.panels.messages.node_traffic import paint_traffic_panel
-from tui.scene import Scene, format_clock
+from tui.scene import Scene
 from tui.story_selection import displayed_trace, update_saved_traces
 from tui.tabs.messages.application_screen import paint_application_screen
 from tui.tabs.messages.sequence_screen import paint_picture_screen, paint_sequence_screen

@@ -30,6 +30,7 @@ from tui.explain.followed import diagram_with_values, find_own_read
 from tui.explain.ring_state import ring_state
 from tui.explain.stages import fault_label
 from tui.explain.story_pictures import picture_entries
+from tui.explain.time_of_day import format_clock
 from tui.panels.messages.sequence_diagram import (
     TIME_COLUMNS,
     DiagramStyle,
@@ -40,7 +41,7 @@ from tui.panels.messages.sequence_diagram import (
 )
 from tui.panels.ring.band_panel import paint_band_panel
 from tui.panels.stages.stage_picture import paint_stage_picture
-from tui.scene import Scene, format_clock
+from tui.scene import Scene
 from tui.story_selection import STORY_TARGET, selected_row_index
 
 LIST_COLUMNS: Final = 24

@@ -14,7 +14,8 @@ from tui.draw.axis import TimeAxis, tick_interval_us
 from tui.draw.frame import Frame
 from tui.draw.panel import first_fitting
 from tui.explain.mark_groups import group_marks, mark_of_group
-from tui.scene import Scene, format_clock
+from tui.explain.time_of_day import format_clock
+from tui.scene import Scene
 
 _TICK_COLUMNS_MIN: Final = 13
 _KINDS: Final = ("fault", "heal", "dead", "back")

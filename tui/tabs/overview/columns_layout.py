@@ -25,6 +25,7 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, paste_with_click_targets
 from tui.explain.pictured_story import drawn_location
 from tui.explain.ring_state import highlighted_key_location, ring_state
+from tui.guided import View
 from tui.panels.cards.columns import lay_out_columns, width_for_all_nodes
 from tui.panels.events.panel import paint_events_panel
 from tui.panels.ownership.table import paint_ownership_panel, paint_quiet_ownership
@@ -36,7 +37,7 @@ from tui.panels.stages.recovery_panel import (
     recovery_panel_height,
 )
 from tui.panels.stages.strip import TWO_LINES_ROWS
-from tui.scene import LABEL_WIDTH, Scene, View
+from tui.scene import LABEL_WIDTH, Scene
 from tui.tabs.overview.advice_panel import (
     Wordings,
     advice_panel_height,

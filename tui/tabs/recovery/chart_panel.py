@@ -14,9 +14,10 @@ from tui.draw.panel import Box, dim_legend_entries, paint_panel
 from tui.explain.stages import (
     fault_label,
 )
+from tui.explain.time_of_day import format_clock
 from tui.panels.stages.chart import paint_chart
 from tui.panels.stages.measured import find_recovery
-from tui.scene import Scene, format_clock
+from tui.scene import Scene
 
 BORDER_AND_HEADING_ROWS: Final = 3
 

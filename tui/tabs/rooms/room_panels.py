@@ -25,8 +25,9 @@ from tui.draw.frame import ROOM, Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.draw.wrapping import wrap
 from tui.explain.filtering import matches_filter
+from tui.explain.time_of_day import format_clock
 from tui.panels.parts import TONE_ROLE
-from tui.scene import Scene, format_clock
+from tui.scene import Scene
 
 _EVENTS_MAX: Final = 64
 _SORTED_ROOMS: Final = IdentityCache[list[RoomView]](2)

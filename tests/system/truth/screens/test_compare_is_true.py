@@ -16,7 +16,8 @@ from cluster.protocol.records.versions import EMPTY, Versions
 from cluster.protocol.store.ring import partition_of
 from tests.system.truth.judges.number_checks import is_rounded, panels
 from tests.system.truth.runs.wiretap import Call
-from tui.scene import CompareState, Scene
+from tui.compare_state import CompareState
+from tui.scene import Scene
 from tui.tabs.registry import paint_screen
 
 DURATION_US = 14 * SECOND

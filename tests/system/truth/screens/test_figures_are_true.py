@@ -30,7 +30,8 @@ from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tests.tui.tabs.overview.inspected import node_table, with_history
 from tests.tui.tabs.overview.simulated import InspectedCluster
 from tui.explain.followed import retained_traces
-from tui.scene import Scene, StageSelection
+from tui.scene import Scene
+from tui.stage_state import StageSelection
 from tui.tabs.metrics.plot_contents import build_charts
 from tui.tabs.registry import paint_screen
 

@@ -27,6 +27,7 @@ from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles, footer_text
 from tests.tui.story import QUIET, scene_at
 from tui.chrome.layout import body_box
+from tui.compare_state import CompareState
 from tui.dashboard import compare_player
 from tui.dashboard.compare_player import (
     CompareController,
@@ -38,7 +39,7 @@ from tui.dashboard.compare_player import (
 )
 from tui.explain.compare_conclusion import conclusion_of
 from tui.panels.comparison import render_comparison, result_cells
-from tui.scene import CompareState, Scene
+from tui.scene import Scene
 from tui.tabs.compare.screen import paint
 
 LASTING = 18 * SECOND

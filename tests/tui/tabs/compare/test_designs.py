@@ -13,10 +13,11 @@ from cluster.values.members import NodeId
 from tests.tui.dashboard.obedient_reader import simulated_carts
 from tests.tui.story import QUIET, scene_at
 from tests.tui.tabs.step_pictures import LARGE, LOW, SMALL, assert_paints_at_any_size, in_step
+from tui.compare_state import CompareState
 from tui.dashboard import compare_player
 from tui.dashboard.compare_player import CompareController
 from tui.guided import StepPicture
-from tui.scene import CompareState, Scene
+from tui.scene import Scene
 from tui.tabs.registry import paint_screen
 
 ALL_DESIGNS = StepPicture(designs=COMPARED_DESIGNS)

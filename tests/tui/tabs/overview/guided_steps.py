@@ -19,7 +19,8 @@ from cluster.observe.view.names import ScreenName
 from tests.support.idle_clock import run_on_idle_clock
 from tests.tui.dashboard.obedient_reader import ReaderRun, speed_up
 from tui.draw.frame import Frame
-from tui.scene import Narration, Scene
+from tui.guided import Narration
+from tui.scene import Scene
 from tui.tabs.registry import paint_screen
 
 LARGE, SMALL = (120, 36), (80, 24)

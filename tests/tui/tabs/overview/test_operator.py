@@ -21,8 +21,9 @@ from tests.tui.observed_cluster import NAMES, ObservedCluster
 from tests.tui.tabs.overview.inspected import alarm_row, node_table, with_history
 from tests.tui.tabs.overview.simulated import InspectedCluster, SimulatedCluster, cards
 from tui.draw.frame import Frame
+from tui.explain.time_of_day import format_clock
 from tui.panels.history import RowKey
-from tui.scene import Scene, format_clock
+from tui.scene import Scene
 from tui.sheets.history import paint_history_sheet
 from tui.tabs.overview import operator_layout
 from tui.tabs.registry import paint_screen
