@@ -42,7 +42,7 @@ def final_scene(path: Path) -> Scene:
     with Recording(path) as recording:
         begin, end, marks = recording.begin_us, recording.end_us, tuple(recording.marks)
         line = TimelineStatus(begin, end, live=True, following=True, marks=marks)
-        return Scene(recording.view_at(end), end, source="shop", foreign=True, line=line)
+        return Scene(recording.view_at(end), end, source="shop", foreign=True, timeline=line)
 
 
 def final_inspected_scene(path: Path) -> Scene:

@@ -192,7 +192,7 @@ class Tutorial:
             can_inject_faults=True,
             source="sim",
             simulated=Simulated(SEED, speed=1.0, actual_speed=1.0),
-            line=TimelineStatus(begin, self.now, live=True, following=True, marks=marks),
+            timeline=TimelineStatus(begin, self.now, live=True, following=True, marks=marks),
             followed_key=self._operation.key if self._operation else "",
             writable=True,
             operation=self._operation,

@@ -96,7 +96,7 @@ def _footer_message(frame: Frame, scene: Scene) -> str:
     """Return the message to show in the footer. A current notice has priority. Otherwise, the
     message describes the timeline event or marker that the user has just jumped to.
     """
-    line = scene.line
+    line = scene.timeline
     if scene.notice or line is None:
         return convert_for_glyph_set(scene.notice, scene.glyphs)
     if line.fact is not None:

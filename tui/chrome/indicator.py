@@ -29,7 +29,7 @@ def playback_indicator(scene: Scene, *, is_brief: bool = False) -> PlaybackIndic
     """Return the label that says whether the screen is live, frozen, replayed or simulated. A brief
     label omits the clock time and the state of a simulation's clock.
     """
-    glyphs, line = SETS[scene.glyphs], scene.line
+    glyphs, line = SETS[scene.glyphs], scene.timeline
     if scene.frozen and line is not None and line.playing:
         slow = "SLOW " if line.is_slow else ""
         pace = f" {convert_for_glyph_set(line.pace, scene.glyphs)}" if line.pace else ""

@@ -103,8 +103,8 @@ def paint_timeline_and_footer(frame: Frame, scene: Scene, screen: ScreenName) ->
     if frame.height >= TIMELINE_MIN_HEIGHT and scene.now:
         y = frame.height - 2
         labels = [] if scene.omits.source else data_source_labels(scene, frame.width)
-        if scene.line is not None:
-            paint_timeline_row(frame, scene, scene.line, y, labels)
+        if scene.timeline is not None:
+            paint_timeline_row(frame, scene, scene.timeline, y, labels)
         else:
             paint_recent_timeline(frame, scene, y, labels)
     if frame.height < 4:

@@ -127,11 +127,11 @@ def test_marks_are_labelled_and_a_notice_leaves_the_timeline_alone() -> None:
         RecordedMark(killed + SECOND, "second", "dead"),
         RecordedMark(DEAD, "last", "key"),
     )
-    frame = chrome((120, 36), line=line)
+    frame = chrome((120, 36), timeline=line)
     row = frame.lines()[-2]
     assert all(part in row for part in ("✕ first ", " last ◆"))
     assert target_at(frame, row.index("first"), 34) == TimeRange(killed, killed)
-    noticed = chrome((120, 36), line=line, notice="A notice").lines()
+    noticed = chrome((120, 36), timeline=line, notice="A notice").lines()
     assert noticed[-2] == row
     assert "A notice" in noticed[-1]
     assert "q quit" in noticed[-1]
@@ -141,7 +141,7 @@ def test_marks_are_labelled_and_a_notice_leaves_the_timeline_alone() -> None:
 def test_slow_replay_is_labelled(size: tuple[int, int]) -> None:
     def text(pace: str, *, is_slow: bool) -> str:
         line = timeline(following=False, playing=True, pace=pace, is_slow=is_slow)
-        return "\n".join(chrome(size, line=line, frozen=True).lines())
+        return "\n".join(chrome(size, timeline=line, frozen=True).lines())
 
     assert "SLOW REPLAY ¼×" in text("¼×", is_slow=True)
     assert "SLOW" not in text("2×", is_slow=False)

@@ -62,7 +62,7 @@ def seen(moves: tuple[PlaybackCommand, ...]) -> Scene:
         at,
         can_inject_faults=True,
         frozen=not playback.is_following_live,
-        line=playback.status(BACK),
+        timeline=playback.status(BACK),
     )
 
 

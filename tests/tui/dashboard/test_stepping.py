@@ -99,7 +99,7 @@ async def test_keys_step_through_a_write_and_undo_a_kill_on_every_tab() -> None:
             await pilot.press("backspace")
             await see(pilot, lambda: app.feed.view is view)
             assert source.now == now
-            line = app.displayed_scene().line
+            line = app.displayed_scene().timeline
             assert line is not None
             assert line.begin >= view.at
             await pilot.press("space")

@@ -91,7 +91,7 @@ class Pages:
             narration=narration,
             frozen=True,
             motion=False,
-            line=present.line and replace(present.line, following=False),
+            timeline=present.timeline and replace(present.timeline, following=False),
             typing=None,
             term="",
             notice=present.notice,

@@ -105,7 +105,7 @@ def paint_event_rows(
     room = box.width - time_width - (4 if has_symbols else 1)
     if room < 2:
         return
-    fact = scene.line.fact if scene.line is not None else None
+    fact = scene.timeline.fact if scene.timeline is not None else None
     key = room, scene.label_width, len(scene.view.nodes)
     texts = _TEXTS.get_for_all(rows, key, lambda: _fitted_texts(scene, rows, room))
     for y, (row, time, text) in enumerate(zip(rows, times, texts, strict=True), start=box.y):

@@ -94,7 +94,9 @@ def _with_whole_headings(window: list[_Line]) -> list[_Line]:
 
 def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the lines of the log, scrolled back by `scene.scroll`."""
-    is_unmerged = bool(scene.filter) or (scene.line is not None and scene.line.fact is not None)
+    is_unmerged = bool(scene.filter) or (
+        scene.timeline is not None and scene.timeline.fact is not None
+    )
     if is_unmerged:
         known = [line for line in scene.view.events if line.at <= scene.now]
         lines = _single_reports(scene, known)

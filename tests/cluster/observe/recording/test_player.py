@@ -173,7 +173,11 @@ def lined(playback: PlaybackController, width: int) -> str:
     view, now = playback.displayed_view_and_time(tape().view(tape().count), NOW)
     frame = Frame(width, 30)
     scene = scene_at(
-        DEAD, view=view, now=now, line=playback.status(NOW), frozen=not playback.is_following_live
+        DEAD,
+        view=view,
+        now=now,
+        timeline=playback.status(NOW),
+        frozen=not playback.is_following_live,
     )
     paint_chrome(frame, scene, "overview")
     return "\n".join(frame.lines()[-2:])

@@ -219,7 +219,7 @@ async def test_slow_replay_is_not_offered_for_an_earlier_failure() -> None:
     playback = PlaybackController(buffer)
     assert SlowMotionReplay().start(playback, scene.view, scene.now) == BEFORE_START
     (replay,) = [key for key in KEYS if key.action == "replay"]
-    assert not replay.when(replace(scene, line=playback.status(scene.now), is_lesson=True))
+    assert not replay.when(replace(scene, timeline=playback.status(scene.now), is_lesson=True))
 
 
 @pytest.mark.slow
