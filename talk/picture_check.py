@@ -51,7 +51,6 @@ def capture_slide_scene(
     scene = Scene(
         view=view,
         now=now,
-        can_inject_faults=False,
         frozen=talk.director.frozen,
         motion=False,
         zone_us=utc_offset_us,

@@ -42,7 +42,7 @@ def final_scene(path: Path) -> Scene:
     with Recording(path) as recording:
         begin, end, marks = recording.begin_us, recording.end_us, tuple(recording.marks)
         line = TimelineStatus(begin, end, live=True, following=True, marks=marks)
-        return Scene(recording.view_at(end), end, source="shop", foreign=True, timeline=line)
+        return Scene(recording.view_at(end), end, source="shop", timeline=line)
 
 
 def final_inspected_scene(path: Path) -> Scene:
@@ -74,7 +74,7 @@ def _mock_scene(seen: Observation) -> Scene:
     log, now = HistoryLog(first_poll_at(seen.view)), seen.poll.at
     log.add((), seen.view, now)
     log.check(seen.view, now)
-    scene = Scene(seen.view, now, source="mock servers", foreign=True, simulated_nodes=True)
+    scene = Scene(seen.view, now, source="mock servers", simulated_nodes=True)
     trouble = trouble_list(log.history(now))
     return replace(scene, trouble=replace(trouble, complete_since=first_poll_at(seen.view)))
 

@@ -186,10 +186,10 @@ class Tutorial:
     def scene(self, selected: NodeId | None = None) -> Scene:
         begin, marks = self._timeline.begin_us, tuple(self._timeline.marks)
         return Scene(
+            faults="all",
             view=self.view,
             now=self.now,
             selected=selected,
-            can_inject_faults=True,
             source="sim",
             simulated=Simulated(SEED, speed=1.0, actual_speed=1.0),
             timeline=TimelineStatus(begin, self.now, live=True, following=True, marks=marks),
@@ -304,7 +304,7 @@ def inspected_scene() -> Scene:
     cluster.run(70 * SECOND)
     cluster.inject("kill", VICTIM)
     cluster.run(9 * SECOND)
-    scene = replace(cluster.scene(), can_inject_faults=False, writable=False, can_step=False)
+    scene = replace(cluster.scene(), faults="none", writable=False, can_step=False)
     scene = replace(scene, trouble=cluster.trouble())
     return replace(scene, source="inspect", simulated=None, simulated_nodes=True)
 

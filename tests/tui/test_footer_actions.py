@@ -28,7 +28,7 @@ from tui.tabs.overview.screen import paint as paint_home
 
 
 def demo(at: int) -> Scene:
-    return replace(scene_at(at), can_inject_faults=True, writable=True, selected=None)
+    return replace(scene_at(at), faults="all", writable=True, selected=None)
 
 
 def footer(scene: Scene, width: int, screen: ScreenName = "overview") -> list[str]:

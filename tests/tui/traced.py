@@ -74,7 +74,7 @@ def put(number: int) -> Scene:
     """Return a scene that shows the message trace of the operation with the index `number`."""
     seen, now = view()
     found = operations(TraceIndex(seen.trace), now)
-    return Scene(seen, now, can_inject_faults=True, story_selection=TraceSelection(found[number]))
+    return Scene(seen, now, faults="all", story_selection=TraceSelection(found[number]))
 
 
 def missed() -> Scene:
@@ -93,7 +93,7 @@ def missed() -> Scene:
 
 def death() -> Scene:
     seen, now = view()
-    return Scene(seen, now, can_inject_faults=True)
+    return Scene(seen, now, faults="all")
 
 
 def looked(scene: Scene, **how: Any) -> Scene:

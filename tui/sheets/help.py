@@ -121,7 +121,7 @@ def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
         and (controls_simulation(scene) or not key.simulated)
         and is_supported(key.action, scene)
         and (scene.can_inject_faults or not key.injects_fault)
-        and not (scene.foreign and key.needs_process_control)
+        and not (scene.faults == "links" and key.needs_process_control)
         and (key.action not in _CONDITIONAL or key.when(scene))
     )
 
@@ -159,7 +159,7 @@ def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText
     )
     lines = [*wrap_styled(about[screen], width), *symbols]
     lines += wrap_styled("To look up a term such as quorum, type :explain quorum.", width, "muted")
-    if scene.can_inject_faults and not scene.foreign:
+    if scene.faults == "all":
         advice = "press d" if scene.can_step else f"run {PROGRAM} sim and press d"
         lines += wrap_styled(f"To control each message in step mode, {advice}.", width, "muted")
     if scene.own_address:

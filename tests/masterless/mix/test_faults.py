@@ -85,7 +85,7 @@ class Run:
     def screen(
         self, name: ScreenName, size: tuple[int, int] = (120, 36), selected: NodeId | None = None
     ) -> str:
-        scene = Scene(self.timeline.view, self.now, selected, can_inject_faults=True)
+        scene = Scene(self.timeline.view, self.now, selected, faults="all")
         return "\n".join(map("".join, paint_screen(name, scene, *size).chars))
 
     def texts(self, kind: str) -> list[str]:

@@ -33,7 +33,7 @@ def chrome(
     size: tuple[int, int], screen: ScreenName = "overview", at: int = DEAD, **fields: Any
 ) -> Frame:
     frame = Frame(*size)
-    paint_chrome(frame, Scene(view_at(at), at, can_inject_faults=True, **fields), screen)
+    paint_chrome(frame, Scene(view_at(at), at, faults="all", **fields), screen)
     assert_known_roles(frame)
     return frame
 
@@ -150,7 +150,7 @@ def test_slow_replay_is_labelled(size: tuple[int, int]) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("size", [(1, 1), (5, 4), (40, 12), *SIZES])
 def test_the_help_and_the_start_screen_paint_at_any_size(size: tuple[int, int]) -> None:
-    scene = Scene(view_at(QUIET), QUIET, can_inject_faults=True)
+    scene = Scene(view_at(QUIET), QUIET, faults="all")
     assert_known_roles(paint_startup_screen(scene, *size, "a long stage " * 12, 5))
     for screen in SCREEN_TITLES:
         frame = Frame(*size)

@@ -60,7 +60,7 @@ def seen(moves: tuple[PlaybackCommand, ...]) -> Scene:
     return Scene(
         shown,
         at,
-        can_inject_faults=True,
+        faults="all",
         frozen=not playback.is_following_live,
         timeline=playback.status(BACK),
     )
@@ -119,11 +119,7 @@ def crowd() -> Scene:
     ]
     at = facts[-1].at
     return Scene(
-        fold(ClusterView(), facts),
-        at,
-        can_inject_faults=True,
-        source="sim",
-        simulated=WORLDS["running"],
+        fold(ClusterView(), facts), at, faults="all", source="sim", simulated=WORLDS["running"]
     )
 
 

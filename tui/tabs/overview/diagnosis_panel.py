@@ -65,7 +65,7 @@ class _DiagnosisRow(NamedTuple):
 
 def needs_operator(scene: Scene) -> bool:
     """Return whether an operator who inspects the cluster has a next step to take."""
-    if scene.walk is not None or (scene.can_inject_faults and not scene.foreign):
+    if scene.walk is not None or scene.faults == "all":
         return False
     alarms = assess_health(scene.view, scene.now).alarms
     return any(alarm.next_step for alarm in alarms) or _has_inspected_alarm(scene)

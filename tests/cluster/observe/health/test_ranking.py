@@ -100,7 +100,7 @@ def test_recovery_grows_for_a_long_step() -> None:
 
 @pytest.mark.slow
 def test_countdown_does_not_displace_the_step() -> None:
-    scene = replace(scene_at(DEAD_AT), can_inject_faults=False)
+    scene = replace(scene_at(DEAD_AT), faults="none")
     assert any(event.left >= 0 for event in upcoming_events(scene))
     scene = replace(
         scene, view=replace(scene.view, adapter_findings=(replace(FULL, next_step="wait"),))

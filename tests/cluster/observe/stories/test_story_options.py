@@ -157,7 +157,7 @@ def test_story_paints_after_any_keys_at_any_size(
     selection = Selection(screen="messages", look=TraceSelection())
     for action in pressed:
         selection = replace(apply_shortcut(selection, action, seen, now), screen="messages")
-    scene = Scene(seen, now, can_inject_faults=True, story_selection=selection.look)
+    scene = Scene(seen, now, faults="all", story_selection=selection.look)
     assert_known_roles(paint(scene, width, height))
 
 

@@ -222,7 +222,7 @@ def test_key_does_not_switch_during_a_failure_or_away_from_the_users_choice() ->
 @pytest.mark.parametrize("nodes", [3, 4, 5, 9])
 def test_offered_split_separates_the_replicas(nodes: int) -> None:
     viewer = Viewer(replace(QUIET, nodes=nodes))
-    (offer,) = split_offers(Scene(viewer.view, viewer.now, can_inject_faults=True))
+    (offer,) = split_offers(Scene(viewer.view, viewer.now, faults="all"))
     assert isinstance(offer.command, FaultAction)
     side = set(offer.command.nodes)
     replicas = set(viewer.nodes_in("current"))

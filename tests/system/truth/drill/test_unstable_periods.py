@@ -243,8 +243,8 @@ def test_only_the_own_dashboard_omits_the_restarts_of_a_demo() -> None:
     cluster.simulation.run(12)
     view = fold(ClusterView(), cluster._snapshots())
     view = replace(view, nodes={n: replace(e, process="running") for n, e in view.nodes.items()})
-    own = Scene(view, cluster.now, source="demo", can_inject_faults=True)
+    own = Scene(view, cluster.now, faults="all", source="demo")
     assert own.is_own_demo
-    for scene in (own, replace(own, can_inject_faults=False)):
+    for scene in (own, replace(own, faults="none")):
         banner = banner_of(paint_screen("overview", scene, 120, 36))
         assert ("restarted" in banner.text) == (scene is not own)

@@ -64,7 +64,7 @@ class OverloadedRun(WiretappedRun):
 
     @property
     def scene(self) -> Scene:
-        scene = replace(super().scene, can_inject_faults=self.observer == "demo")
+        scene = replace(super().scene, faults="all" if self.observer == "demo" else "none")
         if self.observer == "inspect of the demo":
             return replace(scene, view=replace(scene.view, launcher="demo"))
         return scene

@@ -103,7 +103,7 @@ class Run:
         for _ in range(span_us // FRAME_US):
             self._advance(FRAME_US)
             selected = self.rng.choice([None, *self.view.nodes])
-            yield Scene(self.view, self.world.now, selected, can_inject_faults=True)
+            yield Scene(self.view, self.world.now, selected, faults="all")
 
     def _advance(self, span_us: int) -> None:
         for _ in range(span_us // STEP_US):

@@ -42,7 +42,7 @@ class Observation:
     """One frame, and the state of the disks at its time."""
 
     def __init__(self, run: Run) -> None:
-        self.scene = Scene(run.view, run.world.now, can_inject_faults=True)
+        self.scene = Scene(run.view, run.world.now, faults="all")
         self.holders = marker_holders(run.world)
         self.running = set(run.truths[-1].running)
         self.missing = {p for p, names in self.holders.items() if names.isdisjoint(self.running)}

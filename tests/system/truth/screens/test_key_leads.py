@@ -98,7 +98,7 @@ def test_merge_of_rooms_is_omitted_only_in_the_demos_own_dashboard(monkeypatch) 
     assert "twice" not in banner(scene)
     assert "DEGRADED" not in banner(scene)
     assert "twice" in banner(scene, "rooms")
-    for other in ({"can_inject_faults": False}, {"is_lesson": True}, {"room": "room-1"}):
+    for other in ({"faults": "none"}, {"is_lesson": True}, {"room": "room-1"}):
         assert "twice" in banner(replace(scene, **other))
     monkeypatch.setattr(rooms, "MERGE_US", 50 * MS)
     assert "twice" in banner(scene)
@@ -112,7 +112,7 @@ def test_no_stop_of_a_split_leads_with_rooms() -> None:
     run.dashboard.action_do("replay")
     stops_with_duplicates = 0
     while run.scene.walk:
-        scene = replace(run.scene, can_inject_faults=True)
+        scene = replace(run.scene, faults="all")
         has_healed = scene.walk.incident.stage("back").began
         stops_with_duplicates += bool(has_healed and check_rooms(scene.view, scene.now).duplicated)
         assert "room" not in f"{banner(scene)} {drawn_stop(scene).caption.wordings}"

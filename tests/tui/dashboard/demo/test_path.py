@@ -448,8 +448,8 @@ async def test_loss_of_a_hint_fails_no_request_of_the_other_clients(seed) -> Non
     "change",
     [
         {"source": "slide 8"},
-        {"source": "run.rec", "can_inject_faults": False},
-        {"foreign": True},
+        {"source": "run.rec", "faults": "none"},
+        {"faults": "links"},
         {"is_lesson": True},
         {"draws_controls": False},
     ],

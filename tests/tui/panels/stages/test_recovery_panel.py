@@ -75,14 +75,14 @@ def test_the_last_row_counts_down_to_the_next_event(width: int, height: int) -> 
 
 
 def test_keys_are_offered_only_where_they_work() -> None:
-    scene = scene_at(QUIET, selected=N4, can_inject_faults=True, writable=True)
+    scene = scene_at(QUIET, faults="all", selected=N4, writable=True)
     assert " k  to kill n4" in panel(scene)[3]
     assert " w  to write" in panel(scene)[3]
     assert " w " not in panel(replace(scene, writable=False))[3]
     assert " k  to kill a node" in panel(replace(scene, selected=None))[3]
     assert " k  to select a node" in panel(replace(scene, selected=None, is_lesson=True))[3]
     for passive in (
-        replace(scene, can_inject_faults=False, writable=False),
+        replace(scene, faults="none", writable=False),
         replace(scene, exported=True),
         replace(scene, frozen=True),
     ):
@@ -172,7 +172,7 @@ def test_a_narrow_strip_omits_stages_instead_of_renaming_them(width: int) -> Non
 @pytest.mark.slow
 def test_a_kill_is_reported_before_any_node_has_noticed_it() -> None:
     view = replace(scene_at(KILLED + 200_000).view, incidents=())
-    lines = panel(Scene(view, KILLED + 200_000, can_inject_faults=True))
+    lines = panel(Scene(view, KILLED + 200_000, faults="all"))
     assert "not detected yet" in lines[0]
     assert "n4 was killed, and no node has noticed yet" in lines[3]
 

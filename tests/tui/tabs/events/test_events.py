@@ -66,12 +66,12 @@ def panel(scene: Scene, rows: int) -> list[str]:
 
 
 def test_the_panel_keeps_the_most_informative_rows_with_offsets_from_the_fault() -> None:
-    killed, suspected, dead = panel(scene_at(DEAD, can_inject_faults=True), 3)
+    killed, suspected, dead = panel(scene_at(DEAD, faults="all"), 3)
     assert killed == "+0.00 s  ✕ n4 was killed"
     assert suspected.startswith("+0.31 s  ◐ n1, n2")
     assert suspected.endswith("suspect n4")
     assert dead.endswith("✕ All four marked n4 as dead")
-    assert panel(scene_at(DEAD, can_inject_faults=False), 3)[0].endswith("n4 was killed")
+    assert panel(scene_at(DEAD, faults="none"), 3)[0].endswith("n4 was killed")
 
 
 def test_the_panel_shows_clock_times_outside_an_incident() -> None:

@@ -250,7 +250,7 @@ def test_key_prompt_supports_typing_and_editing() -> None:
 @pytest.mark.slow
 def test_recent_keys_are_offered_and_selected_with_arrows() -> None:
     seen, now = real_view()
-    scene_of = Scene(seen, now, can_inject_faults=True)
+    scene_of = Scene(seen, now, faults="all")
     inspector = KeyInspector(lambda: None)
     inspector.update_polling(scene_of, tab_open=False)
     inspector.open_prompt()

@@ -252,7 +252,7 @@ def test_replica_without_traced_messages_is_still_drawn() -> None:
     thin = fold(ClusterView(), kept)
     story = operations(TraceIndex(thin.trace), now)[0]
     assert [name for _, name in story.untraced_replicas] == [copy]
-    scene = Scene(thin, now, can_inject_faults=True, story_selection=TraceSelection(story))
+    scene = Scene(thin, now, faults="all", story_selection=TraceSelection(story))
     shown = text(paint(scene, 120, 36))
     assert f"{joined(end.payload.replicas)} stored it" in shown
     quiet = shown.split(" took no part")[0].splitlines()[-1]

@@ -39,7 +39,7 @@ def with_history(scene: Scene, *earlier: TroubleRow) -> Scene:
     )
     rows = tuple(sorted((*earlier, *incidents), key=lambda row: row.began))
     trouble = TroubleList(rows=rows, complete_since=scene.now - 3_600 * SECOND)
-    return replace(scene, trouble=trouble, can_inject_faults=False)
+    return replace(scene, faults="none", trouble=trouble)
 
 
 def node_table(frame: Frame) -> dict[str, dict[str, str]]:

@@ -33,7 +33,7 @@ class SimulatedCluster:
 
     @property
     def scene(self) -> Scene:
-        return Scene(self.view, self.now, can_inject_faults=True, story_selection=self._selection)
+        return Scene(self.view, self.now, faults="all", story_selection=self._selection)
 
     def observed(self, fact: Fact) -> Fact | None:
         """Return a fact as the dashboard receives it, or None if it doesn't."""
@@ -93,7 +93,7 @@ class InspectedCluster(SimulatedCluster):
 
     @property
     def scene(self) -> Scene:
-        return replace(super().scene, can_inject_faults=False)
+        return replace(super().scene, faults="none")
 
 
 def card_regions(frame: Frame) -> dict[str, ClickRegion]:

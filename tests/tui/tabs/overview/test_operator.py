@@ -105,7 +105,7 @@ def test_blocked_udp_is_one_link_towards_the_node_that_receives_nothing(monkeypa
 
 def test_small_ring_of_redis_names_only_the_owners_of_its_slots() -> None:
     with Recording(Path(__file__).parents[3] / "compat/90ce9053/redis.rec") as recording:
-        scene = Scene(recording.view_at(recording.end_us), recording.end_us, foreign=True)
+        scene = Scene(recording.view_at(recording.end_us), recording.end_us)
     ring = "".join(line[:32] for line in text_of(with_history(scene), SMALL).splitlines()[12:-2])
     assert sorted(re.findall(r"r\d+", ring)) == ["r24701", "r24703", "r24705"]
 
