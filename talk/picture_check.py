@@ -14,7 +14,7 @@ from talk.pictures.animations import ANIMATED_KINDS
 from talk.stage.layout.body import render_slide_diagram
 from talk.stage.layout.scene import SlideScene
 from talk.stage.performance import RunningTalk
-from tui.scene import ON_STAGE, Scene
+from tui.scene import Scene
 
 DIAGRAM_SIZE: Final = (94, 22)
 """The columns and rows of a diagram that fills a slide of 100x30 cells."""
@@ -54,6 +54,7 @@ def capture_slide_scene(
         frozen=talk.director.frozen,
         motion=False,
         zone_us=utc_offset_us,
-        source=ON_STAGE,
+        surface="slide",
+        source="talk",
     )
     return talk.build_slide_scene(scene, elapsed_s)

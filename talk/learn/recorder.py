@@ -26,6 +26,7 @@ from tui.draw.frame import Button, Frame, style_by_id
 from tui.draw.panel import Box
 from tui.draw.svg import svg_element, text_runs
 from tui.draw.themes import Theme
+from tui.hosting import LessonClip
 from tui.scene import Scene
 from tui.step_mode import StepModeView
 from tui.story_selection import EMPTY_SELECTION, update_saved_traces
@@ -128,7 +129,8 @@ async def record_lesson(
             scene = Scene(
                 cluster,
                 now,
-                exported=True,
+                surface="file",
+                mode=LessonClip(state.has_open_question),
                 followed_key=key,
                 story_selection=selection,
                 stepping=None if steps is None else StepModeView(steps),

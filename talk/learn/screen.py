@@ -25,7 +25,13 @@ from talk.learn.hashing_panels import (
 )
 from talk.learn.key_panel import paint_key_panel, paint_lifelines_panel
 from talk.learn.state import LessonState
-from talk.pictures.lesson_focus import Focus, focus_of, focus_scene, lesson_verdict
+from talk.pictures.lesson_focus import (
+    Focus,
+    awaits_prediction,
+    focus_of,
+    focus_scene,
+    lesson_verdict,
+)
 from talk.pictures.overlay import BROADCAST_PLAYBACK_US, PAUSE_US
 from talk.pictures.slide import DiagramData, render_diagram
 from tui.actions.model import OFFER_TARGET, Offer
@@ -39,6 +45,7 @@ from tui.draw.frame import Button, CellStyle, Frame, intern_style
 from tui.draw.panel import Box, fit, paint_panel
 from tui.draw.wrapping import fit_sentence, wrap
 from tui.explain.ring_state import highlighted_location
+from tui.hosting import InLesson
 from tui.panels.cards.columns import width_for_all_nodes
 from tui.panels.events.panel import paint_events_panel
 from tui.panels.members.matrix_tiles import paint_matrix_panel
@@ -94,9 +101,12 @@ def displayed_diagram(state: LessonState) -> Diagram | None:
     return state.step.diagram_after_action if has_started else state.step.view
 
 
+def lesson_mode(state: LessonState) -> InLesson:
+    return InLesson(state.has_open_question, state.step.requested_write)
+
+
 def conceal_predictions(scene: Scene, state: LessonState) -> Scene:
-    """Return the scene without the parts that would answer the lesson's question."""
-    scene = replace(scene, awaits_prediction=state.has_open_question)
+    """Return the scene without the messages that would answer the lesson's question."""
     diagram = displayed_diagram(state)
     if scene.stepping is None or diagram is None or "hide" not in diagram.options:
         return scene
@@ -105,7 +115,7 @@ def conceal_predictions(scene: Scene, state: LessonState) -> Scene:
 
 def paint_verdict(frame: Frame, scene: Scene) -> None:
     """Draw the status row, unless the status would answer the lesson's question."""
-    if scene.awaits_prediction:
+    if awaits_prediction(scene):
         frame.text(0, VERDICT_ROW, f" {PREDICT_FIRST}".ljust(frame.width), "muted", bg=BAR)
     else:
         line = lesson_verdict(scene, frame.width - _VERDICT_MARGIN)
@@ -125,8 +135,8 @@ def paint_lesson(
     Return the frame and the number of pages in the lesson card.
     """
     frame, body = Frame(*size), body_box(*size)
-    quiet = replace(scene, exported=True)  # Only the card may suggest keys.
-    if not scene.draws_controls:
+    quiet = replace(scene, mode=replace(lesson_mode(state), is_picture=True))
+    if scene.surface == "web page":
         if picture is not None:
             _paint_panel_alone(frame, quiet, body, picture)
         return frame, 1
@@ -237,7 +247,7 @@ def _paint_waiting_messages(
     steps = replace(scene.stepping, state=replace(scene.stepping.state, forecast=""))
     if options.get("timers") == "hidden":
         steps = replace(steps, state=replace(steps.state, timers=()))
-    if not scene.draws_controls:
+    if scene.surface == "web page":
         # A phone has no room for the picture of the nodes, so one line gives their values.
         values = (f"{r.node}: {' and '.join(r.values) or 'no value'}" for r in steps.state.replicas)
         lines = wrap(steps.state.sentence, box.width - 2, max_lines=_STEP_TEXT_ROWS - 1)

@@ -15,6 +15,7 @@ from cluster.observe.view.format import StatusLine
 from cluster.values.key_names import is_about_key
 from talk.deck.model import Diagram
 from tui.explain.followed import retained_traces
+from tui.hosting import InLesson, LessonClip
 from tui.scene import Scene
 from tui.story_selection import EMPTY_SELECTION
 
@@ -65,6 +66,11 @@ def focus_of(view: Diagram, scene: Scene) -> Focus:
     )
 
 
+def awaits_prediction(scene: Scene) -> bool:
+    """Return whether a lesson's question is open."""
+    return isinstance(scene.mode, (InLesson, LessonClip)) and scene.mode.awaits_prediction
+
+
 def _further_panel(view: Diagram, scene: Scene) -> str:
     option = view.options.get("panel", "")
     if view.kind == "overlay":
@@ -73,7 +79,7 @@ def _further_panel(view: Diagram, scene: Scene) -> str:
         return option
     if option not in ("", "versions", "steps"):
         return option
-    has_stages = view.options.get("with") == "stages" and not scene.awaits_prediction
+    has_stages = view.options.get("with") == "stages" and not awaits_prediction(scene)
     return _PANELS_OF_VIEWS.get(view.kind, "stages" if has_stages else "")
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.experiments.pairs.model import PAIRS
 from masterless.cli.commands.talk_export import capture_slide_scene
 from talk.check import check_deck
@@ -17,6 +19,7 @@ from talk.learn.screen import (
     StepDiagram,
     conceal_predictions,
     displayed_diagram,
+    lesson_mode,
     paint_lesson,
     paint_lesson_footer,
 )
@@ -66,7 +69,9 @@ async def lesson_frame() -> Frame:
                 session.performance.view, backend.now, followed_key=key, simulated_nodes=True
             )
             picture = StepDiagram(view, DiagramData())
-            scene = conceal_predictions(scene, session.state)
+            scene = conceal_predictions(
+                replace(scene, mode=lesson_mode(session.state)), session.state
+            )
             frame, _ = paint_lesson(scene, SIZE, session.state, picture)
             paint_lesson_footer(frame, scene, (*_LESSON_KEYS, *_MORE_KEYS))
             frames.append(frame)

@@ -69,7 +69,7 @@ def text_picture(stage: SlideScene) -> TextPicture | None:
     view = diagram.subject if diagram.kind == "beam" else diagram.kind
     if view in OMITTED_VIEWS:
         return None
-    stage = replace(stage, scene=replace(stage.scene, colour=False, exported=True, glyphs="block"))
+    stage = replace(stage, scene=replace(stage.scene, colour=False, glyphs="block"))
     size = ROOMS_SIZE if view == "rooms" else SIZE
     # Without the large font, every painter falls back to text that can be searched and read aloud.
     with patch.dict("tui.draw.big_font._LETTERS", clear=True):

@@ -15,6 +15,7 @@ from cluster.values.hot_key import HOT, HotKey
 from cluster.values.key_names import escape_key
 from cluster.values.key_requests import REQUESTS, KeyRequest, RequestVerb
 from tui.actions.model import FollowKey, Offer, OpenSubmenu
+from tui.hosting import InLesson
 from tui.scene import Scene
 
 EXAMPLE_KEYS: Final = ("cat", "dog", "cart")
@@ -23,10 +24,14 @@ WORKLOAD_PREFIX: Final = "quiz/"
 """The keys of the built-in workload. Its audit would count an overwritten key as a lost write."""
 
 
+def _requested_write(scene: Scene) -> tuple[str, str] | None:
+    return scene.mode.requested_write if isinstance(scene.mode, InLesson) else None
+
+
 def suggested_key(scene: Scene) -> str:
     """Return the followed key if the user may write it, or else an example."""
-    if scene.requested_write is not None:
-        return scene.requested_write[0]
+    if requested := _requested_write(scene):
+        return requested[0]
     key = scene.followed_key or scene.view.followed.key
     if key and not key.startswith(WORKLOAD_PREFIX):
         return key
@@ -45,8 +50,9 @@ def suggested_value(scene: Scene) -> str:
 
 
 def suggested_write(scene: Scene, key: str) -> KeyRequest:
-    if scene.requested_write is not None and scene.requested_write[0] == key:
-        return KeyRequest("put", *scene.requested_write)
+    requested = _requested_write(scene)
+    if requested is not None and requested[0] == key:
+        return KeyRequest("put", *requested)
     return KeyRequest("put", key, suggested_value(scene))
 
 
@@ -95,7 +101,7 @@ def request_offers(scene: Scene) -> Iterator[Offer]:
         yield Offer(HOT, "End the hot key", "prompt", HotKey())
     elif (
         scene.view.load is not None
-        and not scene.is_browser_viewer
+        and scene.surface != "browser viewer"
         and (key := scene.view.followed.key)
     ):
         label = f"Make {truncate_label(escape_key(key))} a hot key"

@@ -40,6 +40,7 @@ from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
 from tui.draw.panel import TextVariants
 from tui.explain.ring_state import ring_state
+from tui.hosting import FromTalk
 from tui.scene import Scene
 
 _SAME_DEADLINE_US: Final = 100 * MS
@@ -134,7 +135,7 @@ class _PendingRemoval(NamedTuple):
 
 def upcoming_events(scene: Scene) -> list[EventForecast]:
     """Return the expected events, soonest first. Events without a time come last."""
-    key = scene.now, scene.can_inject_faults, scene.takes_keys, scene.returns_to
+    key = scene.now, scene.can_inject_faults, scene.takes_keys, scene.mode
     return list(_FORECASTS.get(scene.view, key, lambda: _compute_forecasts(scene)))
 
 
@@ -577,7 +578,7 @@ def _removal_forecast(
         side = assessment.side_of(node_group[0])
     event, short = _removal_texts(scene, side, names)
     if at is None:
-        when = _RELEASED_BY_SPEAKER if scene.returns_to else _RELEASED
+        when = _RELEASED_BY_SPEAKER if isinstance(scene.mode, FromTalk) else _RELEASED
         at, due = scene.now + _UNSCHEDULED_US, EventForecast(when, event, is_held=True)
     else:
         due = _countdown_forecast(scene.now, min(item.since for item in removals), at, event)

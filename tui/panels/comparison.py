@@ -92,7 +92,7 @@ def render_comparison(comparison: Comparison, scene: Scene, width: int) -> Frame
     of the text, which includes the complete summaries that the `compare` command prints.
     """
     state = CompareState(chosen=comparison.schedule, found={comparison.schedule: comparison})
-    scene = replace(scene, compare=state, exported=True)
+    scene = replace(scene, compare=state, surface="file")
     about = wrap(comparison.about, width - 4)
     mark_rows = len(_fault_event_lines(scene, comparison, width - 4))
     summaries = (wrap(row.verdict, max(2, width - 4 - NAME)) for row in comparison.rows)

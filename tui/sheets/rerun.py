@@ -50,7 +50,9 @@ def paint_rerun(scene: Scene, state: RerunState, width: int, height: int) -> Fra
     frame.text_right(width - 1, 0, status, "warn", bg=BAR)
     body = Box(1, 1, width - 2, height - 2)
     actions, body = body.split_top(_ACTION_ROWS)
-    if scene.draws_controls:  # The web page crops these rows, and has the actions in its own text.
+    if (
+        scene.surface != "web page"
+    ):  # The web page crops these rows, and has the actions in its own text.
         frame.write_lines(actions.x, actions.y, _action_lines(state, actions.width), "notice")
     if state.error:
         frame.write_lines(body.x, body.y + 1, wrap(state.error, body.width), "bad")

@@ -47,7 +47,7 @@ class TextPicture(NamedTuple):
 
 
 def text_scene(view: ClusterView, now: int, glyphs: GlyphSet = "block") -> Scene:
-    return Scene(view, now, exported=True, colour=False, motion=False, glyphs=glyphs)
+    return Scene(view, now, surface="file", colour=False, motion=False, glyphs=glyphs)
 
 
 def membership_lines(scene: Scene) -> list[str]:

@@ -21,6 +21,7 @@ from tests.system.truth.judges.fork_checks import (
 )
 from tests.system.truth.runs.polled_copies import INTERVAL_US, REPLICATION_US
 from tui.dashboard.key_tab.key_inspector import KeyInspector
+from tui.hosting import InLesson
 from tui.scene import Scene
 from tui.tabs.registry import paint_screen
 
@@ -74,8 +75,8 @@ def test_fork_follows_a_split_and_stays_until_the_next_fault() -> None:
 def test_overview_points_to_the_fork_where_keys_work() -> None:
     scene = resolved().scene
     assert all("Press 9" in text_of(scene, "overview", size) for size in SIZES)
-    assert "Press 9" not in text_of(replace(scene, exported=True), "overview")
-    assert "Press 9" not in text_of(replace(scene, is_lesson=True), "overview")
+    assert "Press 9" not in text_of(replace(scene, surface="file"), "overview")
+    assert "Press 9" not in text_of(replace(scene, mode=InLesson()), "overview")
 
 
 @pytest.mark.slow

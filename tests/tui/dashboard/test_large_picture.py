@@ -16,6 +16,7 @@ from tests.tui.dashboard.simulated_user import FIVE_NODES, SimulatedUser, simula
 from tests.tui.headless import see
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame
+from tui.hosting import FromTalk
 from tui.tabs.registry import paint_screen
 
 KEY = "cart"
@@ -112,7 +113,7 @@ async def test_z_replaces_the_panels_until_z_or_escape() -> None:
 @pytest.mark.slow
 async def test_help_and_the_footer_of_a_talk_name_the_shortcut() -> None:
     async with simulated_user((120, 36)) as user:
-        assert "z enlarge" in picture(user, 80, 24, returns_to="slide 31").lines()[-1]
+        assert "z enlarge" in picture(user, 80, 24, mode=FromTalk("slide 31")).lines()[-1]
         await user.press("?", seconds=0)
         assert re.search(r"z +Enlarge", user.screen())
 

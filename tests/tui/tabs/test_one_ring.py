@@ -13,7 +13,7 @@ from cluster.protocol.store.ring import partition_of
 from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.panels.ring import cluster_panel as panel
 from tui.panels.ring.description import describe_cluster
-from tui.scene import ON_STAGE, Scene
+from tui.scene import Scene
 from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
@@ -25,7 +25,7 @@ def split_scene() -> Scene:
 
 
 @pytest.mark.parametrize("tab", ["overview", "ring", "messages", "recovery", "rooms"])
-@pytest.mark.parametrize("host", [{}, {"draws_controls": False}, {"source": ON_STAGE}])
+@pytest.mark.parametrize("host", [{}, {"surface": "web page"}, {"surface": "slide"}])
 def test_no_tab_draws_the_circle_of_nodes(tab, host, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(panel, "draw_cluster", lambda *_: pytest.fail("the circle was drawn"))
     for size in (44, 26), (74, 26), (120, 36), (200, 55):
@@ -35,7 +35,7 @@ def test_no_tab_draws_the_circle_of_nodes(tab, host, monkeypatch: pytest.MonkeyP
 
 @pytest.mark.parametrize("width", [36, 44, 55, 56, 70, 79])
 def test_a_narrow_page_has_the_ring_or_the_lifelines(width: int) -> None:
-    frame = paint_screen("overview", replace(split_scene(), draws_controls=False), width, 26)
+    frame = paint_screen("overview", replace(split_scene(), surface="web page"), width, 26)
     assert re.search("⣿|├ 4 ", "".join(frame.lines()))
 
 

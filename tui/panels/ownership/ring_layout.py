@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from tui.draw.panel import Box
 from tui.explain.ring_state import ring_state
 from tui.panels.ownership.table import ownership_panel_size
-from tui.scene import ON_STAGE, Scene
+from tui.scene import Scene
 
 _TWO_COLUMNS: Final = 72
 """Width from which the key lookup fits beside the picture."""
@@ -46,7 +46,7 @@ class RingLayout(NamedTuple):
 
 def is_compact(scene: Scene, body: Box) -> bool:
     """Return whether the tab has the layout for slides and small screens."""
-    return body.width < _TWO_COLUMNS or body.height < _ALL_PANELS_ROWS or scene.source == ON_STAGE
+    return body.width < _TWO_COLUMNS or body.height < _ALL_PANELS_ROWS or scene.surface == "slide"
 
 
 def ring_layout(scene: Scene, body: Box) -> RingLayout:
@@ -67,7 +67,7 @@ def _compact_layout(scene: Scene, body: Box) -> RingLayout:
         picture, details = body.split_bottom(rows if body.height >= rows + 13 else 0)
     lookup = NOWHERE
     fits_lookup = body.width >= _SIDE_COLUMN and body.height >= _LOOKUP_ROWS
-    if fits_lookup and state.has_band and scene.source != ON_STAGE:
+    if fits_lookup and state.has_band and scene.surface != "slide":
         lookup, details = details.split_left(details.width // 2)
     if state.has_slices:
         return RingLayout(picture, lookup, ownership=details)

@@ -93,7 +93,9 @@ def paint_next_step_menu(frame: Frame, scene: Scene, steps: StepModeView, box: B
     hidden = len(rows) - height
     legend = [[(f"{hidden} more", "notice")]] if hidden > 0 else []
     status = (
-        format_key_label("↑↓ choose", scene) if steps.pending_items and scene.draws_controls else ""
+        format_key_label("↑↓ choose", scene)
+        if steps.pending_items and scene.surface != "web page"
+        else ""
     )
     area = paint_panel(
         frame, box, "In flight", status=[status], status_role="accent", legend=legend
@@ -123,7 +125,7 @@ def paint_next_step_menu(frame: Frame, scene: Scene, steps: StepModeView, box: B
 
 def paint_write_button(frame: Frame, scene: Scene, row: Box) -> None:
     """Draw a button that sends the suggested write, in the middle of a row."""
-    if not scene.writable or scene.exported or scene.frozen:
+    if not scene.writable or not scene.is_interactive or scene.frozen:
         return
     offer = write_offer(scene, suggested_key(scene))
     label = fit(offer.label, row.width - 2)

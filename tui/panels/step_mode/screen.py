@@ -73,7 +73,7 @@ def _is_portrait(box: Box) -> bool:
 def _paint_stacked_layout(frame: Frame, scene: Scene, steps: StepModeView, box: Box) -> None:
     """Draw the sequence if it fits, and below it the choices and the replicas."""
     choices, replicas = box.split_bottom(replica_panel_height(steps.state, box))
-    if not scene.draws_controls:  # The host lists the choices.
+    if scene.surface == "web page":  # The host lists the choices.
         paint_sequence(frame, scene, steps, choices)
         paint_replicas(frame, scene, steps.state, replicas)
         return

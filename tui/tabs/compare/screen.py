@@ -40,7 +40,7 @@ from tui.panels.comparison import (
     paint_results,
 )
 from tui.panels.spotlight import spotlight
-from tui.scene import ON_STAGE, Scene
+from tui.scene import Scene
 from tui.tabs.compare.designs import paint_designs
 
 ABOUT: Final = {
@@ -206,13 +206,13 @@ def _paint_start_prompt(frame: Frame, scene: Scene, box: Box) -> None:
         frame.text(box.x, box.y, fit(state.error, box.width), "bad")
     elif state.playing is not None:
         frame.text(box.x, box.y, fit(f"Running {state.playing}…", box.width), "warn")
-    elif scene.is_browser_viewer:
+    elif scene.surface == "browser viewer":
         variants = (
             "Only the terminal's dashboard can run a comparison.",
             "Runs only in a terminal.",
         )
         frame.text(box.x, box.y, first_fitting(variants, box.width), "muted")
-    elif not scene.exported and scene.source != ON_STAGE:
+    elif scene.is_interactive:
         x = paint_badge(frame, box.x, box.y, "enter" if scene.takes_keys else "Run", "accent") + 1
         frame.add_hitbox(box.x, box.y, box.width, 1, Button("run"))
         action = f"simulates {state.chosen} on each architecture."

@@ -43,6 +43,7 @@ from tui.explain.pictured_story import (
     pictured_story,
 )
 from tui.explain.ring_state import displayed_move, former_replicas, ring_state, shorten
+from tui.hosting import InLesson
 from tui.panels.cards.column_cards import card_labels, full_card_rows, paint_cards
 from tui.panels.cards.columns import (
     ColumnLayout,
@@ -209,7 +210,7 @@ def _caption_and_lines(
     lines = caption_lines(caption, inner.width - 2)
     if not has_room and reports_loss(scene):
         lines = ()  # The Diagnosis panel describes the moment instead.
-    if scene.walk is not None and not scene.draws_controls:
+    if scene.walk is not None and scene.surface == "web page":
         lines = ()  # The host shows the caption.
     return caption, lines if content.has_caption else ()
 
@@ -274,7 +275,7 @@ def _legend(scene: Scene, box: Box) -> Sequence[StyledText]:
         return [[("Press ", ""), ("w", "accent"), (f" to write {key} again.", "")]]
     gives_advice = (
         scene.takes_keys
-        and not scene.is_lesson
+        and not isinstance(scene.mode, InLesson)
         and scene.walk is None
         and not scene.shows_experiment
     )

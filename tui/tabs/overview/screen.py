@@ -36,7 +36,7 @@ from tui.panels.members.membership_panel import membership_panel_height, paint_m
 from tui.panels.messages.application_story import paint_application_panel
 from tui.panels.messages.node_traffic import paint_traffic_panel
 from tui.panels.ownership.table import ownership_panel_size, paint_ownership_panel
-from tui.scene import ON_STAGE, Scene
+from tui.scene import Scene
 from tui.tabs.overview.columns_layout import (
     COLUMNS_MIN,
     RECOVERY_FROM_ROWS,
@@ -85,7 +85,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 
 def _paint_omitted_views(frame: Frame, scene: Scene, body: Box) -> None:
     """Name the views that a larger window would add, on the last border of the body."""
-    if not scene.takes_keys or scene.source == ON_STAGE or not scene.view.nodes:
+    if not scene.takes_keys or not scene.view.nodes:
         return
     has_ring = is_diagram_worth_showing(scene)
     if _has_columns(scene, body):
@@ -130,7 +130,7 @@ def arrange_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
     if ring_width >= _RING_MIN.width and body.height >= _RING_MIN.height:
         ring, body = body.split_left(ring_width)
         panels.append((paint_cluster_panel, ring))
-    elif body.height >= max(_RING_MIN.height, body.width // 3) or not scene.draws_controls:
+    elif body.height >= max(_RING_MIN.height, body.width // 3) or scene.surface == "web page":
         return panels + _arrange_portrait(scene, body)
     return panels + _stack_panels_in_column(scene, body)
 
@@ -156,13 +156,13 @@ def _has_columns(scene: Scene, body: Box) -> bool:
     is_unidentified = bool(view.adapter_findings) and reported_config(scene) is None
     if engine_info(view) is not None or is_unidentified or view.clients.source:
         return False
-    return scene.draws_controls or body.width >= COLUMNS_MIN.width
+    return scene.surface != "web page" or body.width >= COLUMNS_MIN.width
 
 
 def _arrange_portrait(scene: Scene, body: Box) -> list[PlacedPanel]:
     """Lay out a screen that has no room beside the ring. The web page shows one picture at a time."""
     ring, rest = body.split_top(min(body.height, body.width // 2))
-    if rest.height < _MEMBERSHIP_MIN_ROWS or not scene.draws_controls:
+    if rest.height < _MEMBERSHIP_MIN_ROWS or scene.surface == "web page":
         return [(paint_cluster_panel, body)]
     return [(paint_cluster_panel, ring), *_stack_panels_in_column(scene, rest)]
 

@@ -41,6 +41,7 @@ from masterless.cli.text.status import status_text
 from masterless.cli.text.status_report import build_status
 from tui.dashboard.slow_replay import BEFORE_START, SlowMotionReplay
 from tui.explain.stage_selection import selection_of
+from tui.hosting import InLesson
 from tui.keymap import KEYS
 from tui.scene import Scene
 from tui.tabs.members.gossip_tree import latest_membership_change
@@ -219,7 +220,7 @@ async def test_slow_replay_is_not_offered_for_an_earlier_failure() -> None:
     playback = PlaybackController(buffer)
     assert SlowMotionReplay().start(playback, scene.view, scene.now) == BEFORE_START
     (replay,) = [key for key in KEYS if key.action == "replay"]
-    assert not replay.when(replace(scene, timeline=playback.status(scene.now), is_lesson=True))
+    assert not replay.when(replace(scene, timeline=playback.status(scene.now), mode=InLesson()))
 
 
 @pytest.mark.slow

@@ -22,6 +22,7 @@ from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.chrome.verdict_bar import paint_health_summary
 from tui.draw.frame import Frame
 from tui.explain.background import OTHER_CLIENTS
+from tui.hosting import InLesson
 from tui.scene import Scene
 from tui.tabs.registry import paint_screen
 
@@ -98,7 +99,7 @@ def test_merge_of_rooms_is_omitted_only_in_the_demos_own_dashboard(monkeypatch) 
     assert "twice" not in banner(scene)
     assert "DEGRADED" not in banner(scene)
     assert "twice" in banner(scene, "rooms")
-    for other in ({"faults": "none"}, {"is_lesson": True}, {"room": "room-1"}):
+    for other in ({"faults": "none"}, {"mode": InLesson()}, {"room": "room-1"}):
         assert "twice" in banner(replace(scene, **other))
     monkeypatch.setattr(rooms, "MERGE_US", 50 * MS)
     assert "twice" in banner(scene)

@@ -19,6 +19,7 @@ from tests.tui.dashboard.obedient_reader import FRAME_US, ReaderRun, speed_up, s
 from tests.tui.dashboard.simulated_user import simulated_user
 from tests.tui.tabs.overview.reading_time import Reader
 from tui.actions.lost_hint import is_safe_to_lose_hint
+from tui.hosting import InLesson
 
 SIZES = (80, 24), (120, 36)
 PICTURES = {
@@ -450,8 +451,8 @@ async def test_loss_of_a_hint_fails_no_request_of_the_other_clients(seed) -> Non
         {"source": "slide 8"},
         {"source": "run.rec", "faults": "none"},
         {"faults": "links"},
-        {"is_lesson": True},
-        {"draws_controls": False},
+        {"mode": InLesson()},
+        {"surface": "web page"},
     ],
 )
 def test_only_the_demo_has_a_strip(change) -> None:

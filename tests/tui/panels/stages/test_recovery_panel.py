@@ -30,6 +30,7 @@ from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.explain.stages import RECENT_US, displayed_incident
+from tui.hosting import InLesson
 from tui.panels.stages.recovery_panel import paint_recovery_panel
 from tui.scene import Scene
 
@@ -80,10 +81,10 @@ def test_keys_are_offered_only_where_they_work() -> None:
     assert " w  to write" in panel(scene)[3]
     assert " w " not in panel(replace(scene, writable=False))[3]
     assert " k  to kill a node" in panel(replace(scene, selected=None))[3]
-    assert " k  to select a node" in panel(replace(scene, selected=None, is_lesson=True))[3]
+    assert " k  to select a node" in panel(replace(scene, selected=None, mode=InLesson()))[3]
     for passive in (
         replace(scene, faults="none", writable=False),
-        replace(scene, exported=True),
+        replace(scene, surface="file"),
         replace(scene, frozen=True),
     ):
         assert "Press" not in panel(passive)[3]

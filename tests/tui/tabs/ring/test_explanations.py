@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from cluster.config import MS
 from cluster.observe.view.model import ClusterView
 from tests.tui.tabs.overview.simulated import InspectedCluster, SimulatedCluster
-from tui.scene import ON_STAGE, Scene
+from tui.scene import Scene
 from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
@@ -130,6 +130,6 @@ def test_offers_lead_to_their_pictures_at_every_size() -> None:
 
 def test_slides_and_exports_offer_no_keys() -> None:
     scene = scene_after("add", 12)
-    for changes in ({"source": ON_STAGE}, {"exported": True}):
+    for changes in ({"surface": "slide"}, {"surface": "file"}):
         assert OFFER not in shown(scene, **changes)
         assert POINTER not in shown(scene, tab="overview", **changes)
