@@ -17,6 +17,17 @@ web page runs its own simulation, and shows the actions and a lesson's text itse
 Faults = Literal["none", "links", "all"]
 """The faults that a dashboard can inject. It can only cut links if it didn't start the nodes."""
 
+Capability = Literal[
+    "write",  # Write keys, which only the demo and the simulator allow.
+    "step",  # Control the messages of a simulation.
+    "read logs",  # Show the output of the nodes.
+    "list keys",  # Ask the nodes for their stored keys.
+    "reset",  # Replace the cluster.
+    "rerun",  # Replay the user's actions on the other designs.
+    "open tutorial",
+    "open talk",
+]
+
 
 class InLesson(Struct, frozen=True):
     """A lesson that the user takes."""

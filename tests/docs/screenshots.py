@@ -186,6 +186,7 @@ class Tutorial:
     def scene(self, selected: NodeId | None = None) -> Scene:
         begin, marks = self._timeline.begin_us, tuple(self._timeline.marks)
         return Scene(
+            capabilities=frozenset({"write", "step"}),
             faults="all",
             view=self.view,
             now=self.now,
@@ -194,9 +195,7 @@ class Tutorial:
             simulated=Simulated(SEED, speed=1.0, actual_speed=1.0),
             timeline=TimelineStatus(begin, self.now, live=True, following=True, marks=marks),
             followed_key=self._operation.key if self._operation else "",
-            writable=True,
             operation=self._operation,
-            can_step=True,
             stepping=StepModeView(self._stepping) if self._stepping else None,
         )
 
@@ -304,7 +303,7 @@ def inspected_scene() -> Scene:
     cluster.run(70 * SECOND)
     cluster.inject("kill", VICTIM)
     cluster.run(9 * SECOND)
-    scene = replace(cluster.scene(), faults="none", writable=False, can_step=False)
+    scene = replace(cluster.scene(), capabilities=frozenset(), faults="none")
     scene = replace(scene, trouble=cluster.trouble())
     return replace(scene, source="inspect", simulated=None, simulated_nodes=True)
 

@@ -112,7 +112,7 @@ async def test_recorded_dashboard_is_read_only_and_never_live(number: int) -> No
         app.action_press("dashboard")
         assert app.dashboard is not None
         scene = app.dashboard.displayed_scene()
-        assert (scene.can_inject_faults, scene.writable, scene.live) == (False, False, False)
+        assert (scene.can_inject_faults, scene.can("write"), scene.live) == (False, False, False)
 
 
 @pytest.mark.long

@@ -28,7 +28,7 @@ from tui.tabs.overview.screen import paint as paint_home
 
 
 def demo(at: int) -> Scene:
-    return replace(scene_at(at), faults="all", writable=True, selected=None)
+    return replace(scene_at(at), capabilities=frozenset({"write"}), faults="all", selected=None)
 
 
 def footer(scene: Scene, width: int, screen: ScreenName = "overview") -> list[str]:
@@ -38,7 +38,11 @@ def footer(scene: Scene, width: int, screen: ScreenName = "overview") -> list[st
 
 def test_footer_names_the_next_useful_action() -> None:
     assert footer(demo(QUIET), 118)[:4] == ["↑↓ node", "k kill", "w write a key", "o actions"]
-    first_screen = paint_home(replace(demo(QUIET), tutorial=True, offers_talk=True), 80, 24)
+    first_screen = paint_home(
+        replace(demo(QUIET), capabilities=frozenset({"write", "open tutorial", "open talk"})),
+        80,
+        24,
+    )
     assert "o actions" in first_screen.lines()[-1]
     assert footer(demo(DEAD), 118)[:4] == [
         "↑↓ node",
@@ -46,7 +50,7 @@ def test_footer_names_the_next_useful_action() -> None:
         "r replay stages",
         "w write a key",
     ]
-    assert "w write a key" not in footer(replace(demo(QUIET), writable=False), 118)
+    assert "w write a key" not in footer(replace(demo(QUIET), capabilities=frozenset()), 118)
 
 
 @pytest.mark.parametrize("screen", get_args(ScreenName))

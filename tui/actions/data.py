@@ -70,7 +70,7 @@ def _label(scene: Scene, request: KeyRequest) -> str:
 
 
 def data_offers(scene: Scene) -> Iterator[Offer]:
-    if not scene.writable or scene.frozen:
+    if not scene.can("write") or scene.frozen:
         return
     key = suggested_key(scene)
     yield write_offer(scene, key)

@@ -160,7 +160,7 @@ def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText
     lines = [*wrap_styled(about[screen], width), *symbols]
     lines += wrap_styled("To look up a term such as quorum, type :explain quorum.", width, "muted")
     if scene.faults == "all":
-        advice = "press d" if scene.can_step else f"run {PROGRAM} sim and press d"
+        advice = "press d" if scene.can("step") else f"run {PROGRAM} sim and press d"
         lines += wrap_styled(f"To control each message in step mode, {advice}.", width, "muted")
     if scene.own_address:
         command = f"{PROGRAM} inspect {scene.own_address}".replace(" ", "\N{NO-BREAK SPACE}")
@@ -176,7 +176,7 @@ def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText
 def _command_help_lines(scene: Scene, width: int) -> list[StyledText]:
     column = min(COMMAND, width // 3)
     available = available_commands(
-        can_inject_faults=scene.can_inject_faults, can_step=scene.can_step
+        can_inject_faults=scene.can_inject_faults, can_step=scene.can("step")
     )
     opens_tab = [
         each for each in available if each.action in TAB_DIGITS and each.takes == "nothing"

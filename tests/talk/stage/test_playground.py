@@ -89,7 +89,7 @@ async def test_reset_is_not_offered_on_another_slide_or_in_a_rehearsal(
     async with open_deck(DECK, start, is_rehearsal=is_rehearsal) as stage:
         await stage.press("D")
         await stage.command("reset 3")
-        assert not stage.app.dashboard.displayed_scene().can_reset
+        assert not stage.app.dashboard.displayed_scene().can("reset")
         assert (stage.app.dashboard.state.notice, stage.talk.renewed) == (NO_RESET, 1)
 
 

@@ -118,7 +118,9 @@ def scenes() -> tuple[Scene, Scene]:
     simulation = stepping("masterless")
     view, state = fold(ClusterView(), simulation.take_facts()), simulation.stepper.state()
     assert state is not None
-    empty = Scene(view, simulation.world.now, writable=True, stepping=StepModeView(state))
+    empty = Scene(
+        view, simulation.world.now, capabilities=frozenset({"write"}), stepping=StepModeView(state)
+    )
     play(simulation, "put n4 cat new")
     return empty, replace(empty, stepping=StepModeView(play(simulation, "deliver")))
 

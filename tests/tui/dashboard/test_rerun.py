@@ -64,7 +64,7 @@ async def open_table(user: SimulatedUser) -> None:
 
 
 def text_of(state: RerunState, width: int = 80, height: int = 24) -> str:
-    scene = Scene(ClusterView(), 0, colour=False, rerun=state, can_rerun=True)
+    scene = Scene(ClusterView(), 0, capabilities=frozenset({"rerun"}), colour=False, rerun=state)
     return "\n".join(paint_rerun(scene, state, width, height).lines())
 
 

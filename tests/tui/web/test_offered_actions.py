@@ -23,6 +23,6 @@ def test_viewer_has_no_button_for_a_local_action(screen, size):
 @pytest.mark.parametrize("name", ["picture", "play", "put", "quorum"])
 def test_viewer_without_the_token_gets_no_completion_that_fails(name, is_browser_viewer):
     surface = "browser viewer" if is_browser_viewer else "terminal"
-    scene = replace(scene_at(DEAD), surface=surface, writable=False)
+    scene = replace(scene_at(DEAD), capabilities=frozenset(), surface=surface)
     offered = completions(name[:2], scene.view, can_inject_faults=False, scene=scene)
     assert (name in offered) != is_browser_viewer

@@ -148,22 +148,22 @@ def _key_of(move: Move, scene: Scene, screen: ScreenName, victim: NodeId) -> Act
 
 
 def _summary_step(scene: Scene) -> Step:
-    if not scene.tutorial:
+    if not scene.can("open tutorial"):
         tutorial = f"Run {PROGRAM} learn for the tutorial."
         texts = f"Press |c| for the full dashboard. {tutorial}", f"Press |c| to explore. {tutorial}"
         return Step((*texts, _EXPLORE), AdvanceExperiment(), key_count=1)
     others = "or |t| for the tutorial"
-    if scene.offers_talk:
+    if scene.can("open talk"):
         others = "|t| for the tutorial, or |T| for the talk"
     texts = f"Press |c| for the full dashboard, {others}.", f"Press |c| to explore, {others}."
     return Step((*texts, _EXPLORE), AdvanceExperiment(), key_count=3)
 
 
 def _ending(scene: Scene) -> Step:
-    if not scene.tutorial:
+    if not scene.can("open tutorial"):
         return Step((f"Done. Run {PROGRAM} learn for the tutorial.", "Done."))
     texts = ("Done. Press |t| for the tutorial.",)
-    if scene.offers_talk:
+    if scene.can("open talk"):
         texts = ("Done. Press |t| for the tutorial, or |T| for the talk.", *texts)
     # One click too many must not open a list that a clicker can't close.
     return Step(texts, key_count=2)

@@ -246,7 +246,7 @@ class KeyInspector:
         """Start or stop polling the replicas of the displayed key. Call this before each frame,
         with `tab_open` set if the Keys tab is open.
         """
-        self._view, self._quorum_reads = scene.view, scene.writable
+        self._view, self._quorum_reads = scene.view, scene.can("write")
         self._now = scene.now
         if not tab_open:
             self._close_list()

@@ -535,7 +535,7 @@ def _suggest_action_when_idle(scene: Scene) -> TextVariants:
     """
     if not scene.takes_keys:
         return []
-    can_write = scene.writable and not scene.frozen and not scene.view.is_stopped
+    can_write = scene.can("write") and not scene.frozen and not scene.view.is_stopped
     if is_available(BY_ACTION["start"], scene):
         steps = [f"Press |s| to start {node_to_restart(scene.view, scene.selected)}"]
     elif is_available(BY_ACTION["kill"], scene) and scene.selected not in scene.view.nodes:
@@ -550,7 +550,7 @@ def _suggest_action_when_idle(scene: Scene) -> TextVariants:
         steps = [f"{kill} and watch these stages", kill]
     else:
         return ["Press |w| to write a key."] if can_write else []
-    if scene.tutorial and not scene.view.incidents:
+    if scene.can("open tutorial") and not scene.view.incidents:
         return [f"{step}, or |t| for the tutorial." for step in steps]
     with_write = [f"{step}, or |w| to write a key." for step in steps] if can_write else []
     return [*with_write, *(f"{step}." for step in steps)]

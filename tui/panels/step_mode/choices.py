@@ -125,7 +125,7 @@ def paint_next_step_menu(frame: Frame, scene: Scene, steps: StepModeView, box: B
 
 def paint_write_button(frame: Frame, scene: Scene, row: Box) -> None:
     """Draw a button that sends the suggested write, in the middle of a row."""
-    if not scene.writable or not scene.is_interactive or scene.frozen:
+    if not scene.can("write") or not scene.is_interactive or scene.frozen:
         return
     offer = write_offer(scene, suggested_key(scene))
     label = fit(offer.label, row.width - 2)

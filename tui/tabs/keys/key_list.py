@@ -75,7 +75,9 @@ def paint_key_list(
 
 def _empty_list_text(scene: Scene) -> str:
     if engine_info(scene.view) is None:
-        offers_list = scene.can_list_keys and scene.takes_keys and scene.inspection.typing is None
+        offers_list = (
+            scene.can("list keys") and scene.takes_keys and scene.inspection.typing is None
+        )
         advice = " Press l to list the stored keys." if offers_list else ""
         return f"No request was traced in the last seconds.{advice}"
     return "Press / to look up a key." if scene.takes_keys else "No key was looked up."

@@ -143,7 +143,7 @@ def _has_later_write(followed: FollowedKey, operation: KeyOperation) -> bool:
 
 def _paint_quorums(frame: Frame, scene: Scene, area: Box) -> RemainingBox:
     """Draw what the user's quorums guarantee, and return the part of the area that is still free."""
-    if not scene.writable or (rule := quorum_rule(scene.view, scene.quorums)) is None:
+    if not scene.can("write") or (rule := quorum_rule(scene.view, scene.quorums)) is None:
         return area
     lines = wrap(rule.explanation, max(10, area.width - 4))
     is_chosen = bool(scene.quorums.r or scene.quorums.w)
@@ -176,7 +176,7 @@ def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: KeyInspecti
     )
     if not events:
         _paint_line(frame, inner, 0, "The recent trace has no operation on this key.", "muted")
-        if scene.writable and scene.takes_keys:
+        if scene.can("write") and scene.takes_keys:
             _paint_line(frame, inner, 1, "Press w to write a key of your own.", "muted")
     events = events[hidden:]
     for row, event in enumerate(events):

@@ -114,7 +114,7 @@ def _paint_trace_list(
     content = paint_panel(frame, box, "Stories", status=["←→"], status_role="accent")
     lines, y = _list_lines(entries, content.height), content.y
     has_own = any(entry.group == YOURS for entry in entries)
-    if scene.writable and not has_own and content.height >= len(entries) + 12:
+    if scene.can("write") and not has_own and content.height >= len(entries) + 12:
         frame.text(content.x, y + 1, YOURS, "muted")
         frame.write_spans(content.x, y + 2, [("w", "accent"), (" writes a key", "muted")])
         y += 3

@@ -135,7 +135,7 @@ def _paint_heading(frame: Frame, scene: Scene, copies: KeyCopies, row: Box) -> N
             x = row.x + 6 + text_width(key)
             frame.text(x, row.y, first_fitting(_HOT_HEADINGS, row.right - x), "warn", bold=True)
     else:
-        advice = "Press w to write a key." if scene.writable else "Press K to follow a key."
+        advice = "Press w to write a key." if scene.can("write") else "Press K to follow a key."
         frame.text(row.x + 1, row.y, fit(advice, row.width - 1), "notice")
 
 

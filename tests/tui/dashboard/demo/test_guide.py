@@ -254,7 +254,7 @@ async def test_summary_has_only_the_experiments_that_reached_their_result(size) 
     terms = [term for _, term in run.narration.summary]
     assert terms == ["Failure detection", "Sloppy quorum", "Hinted handoff", "CAP theorem"]
     assert "Hinted handoff" in run.text
-    scene = replace(run.scene, tutorial=True, offers_talk=True)
+    scene = replace(run.scene, capabilities=run.scene.capabilities | {"open tutorial", "open talk"})
     offer = "".join(run.dashboard.frame(scene, *size).lines())
     assert re.search(r"Press  c  .* t  for the tutorial, or  T  for the talk\.", offer)
     run.press("pagedown")

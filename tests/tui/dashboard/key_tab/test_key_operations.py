@@ -146,7 +146,7 @@ async def test_read_only_dashboard_refuses_to_write_and_only_looks_a_key_up() ->
         assert (app.command_line.input_line, app.keys.followed_key) == (None, "")
         app.command_line.run_command("get cat")
         assert (app.state.selection.screen, app.keys.followed_key) == ("key", "cat")
-        assert (app.displayed_scene().writable, app.keys.operations.latest) == (False, None)
+        assert (app.displayed_scene().can("write"), app.keys.operations.latest) == (False, None)
 
 
 @pytest.mark.parametrize("may_write", [False, True])
@@ -176,7 +176,10 @@ async def test_keys_tab_makes_quorum_reads_only_if_it_may_write(
 
     inspector = key_inspector.KeyInspector(changed)
     inspector.show_key("cat")
-    inspector.update_polling(replace(scene_at(QUIET), writable=may_write), tab_open=True)
+    inspector.update_polling(
+        replace(scene_at(QUIET), capabilities=frozenset({"write"}) if may_write else frozenset()),
+        tab_open=True,
+    )
     await round_ended.wait()
     await inspector.stop()
     assert inspector.seen.copies

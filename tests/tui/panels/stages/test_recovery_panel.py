@@ -76,14 +76,14 @@ def test_the_last_row_counts_down_to_the_next_event(width: int, height: int) -> 
 
 
 def test_keys_are_offered_only_where_they_work() -> None:
-    scene = scene_at(QUIET, faults="all", selected=N4, writable=True)
+    scene = scene_at(QUIET, capabilities=frozenset({"write"}), faults="all", selected=N4)
     assert " k  to kill n4" in panel(scene)[3]
     assert " w  to write" in panel(scene)[3]
-    assert " w " not in panel(replace(scene, writable=False))[3]
+    assert " w " not in panel(replace(scene, capabilities=frozenset()))[3]
     assert " k  to kill a node" in panel(replace(scene, selected=None))[3]
     assert " k  to select a node" in panel(replace(scene, selected=None, mode=InLesson()))[3]
     for passive in (
-        replace(scene, faults="none", writable=False),
+        replace(scene, capabilities=frozenset(), faults="none"),
         replace(scene, surface="file"),
         replace(scene, frozen=True),
     ):

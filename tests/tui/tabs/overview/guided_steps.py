@@ -63,7 +63,7 @@ def guided_steps() -> tuple[GuidedStep, ...]:
         await run.wait(4)
         while True:
             await run.next_frame(3_000_000)
-            scene = replace(run.scene, tutorial=True)
+            scene = replace(run.scene, capabilities=run.scene.capabilities | {"open tutorial"})
             steps.append(GuidedStep(*run.dashboard.guide.page(scene, *LARGE)))
             if steps[-1].narration.summary:
                 return tuple(steps)

@@ -295,6 +295,11 @@ def test_forwarded_write_with_a_hint_keeps_its_quorum_in_a_small_terminal() -> N
 def test_stopped_cluster_offers_no_write_and_expects_no_detection() -> None:
     cluster = SimulatedCluster(3).run("kill n1", "kill n2", "kill n3", 3)
     for name in cluster.view.nodes:
-        scene = replace(cluster.scene, followed_key="cart", writable=True, selected=name)
+        scene = replace(
+            cluster.scene,
+            capabilities=cluster.scene.capabilities | {"write"},
+            followed_key="cart",
+            selected=name,
+        )
         text = "\n".join(paint(scene, 80, 24).lines())
         assert not re.search("write cart again|noticed yet|Waiting for a node", text), text

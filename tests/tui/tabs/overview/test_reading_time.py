@@ -57,7 +57,10 @@ def demo() -> SimulatedCluster:
 
 
 def painted_parts(cluster: SimulatedCluster) -> dict[Place, list[str]]:
-    scene = replace(cluster.scene, writable=cluster.scene.can_inject_faults)
+    scene = replace(
+        cluster.scene,
+        capabilities=frozenset({"write"}) if cluster.scene.can_inject_faults else frozenset(),
+    )
     parts = {}
     for size in SIZES:
         lines = paint_screen("overview", scene, *size).lines()

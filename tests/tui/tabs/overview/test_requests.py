@@ -181,7 +181,9 @@ def test_fault_after_the_users_write_has_its_picture_and_an_offer() -> None:
         cluster.send(ManualRequest(1, KeyRequest("put", "cart", "beer", NodeId("n1"))))
 
     def scene_after(*steps: str | int) -> Scene:
-        return replace(cluster.run(*steps).scene, followed_key="cart", writable=True)
+        return replace(
+            cluster.run(*steps).scene, capabilities=frozenset({"write"}), followed_key="cart"
+        )
 
     cluster = SimulatedCluster(answers_per_s=12, profile="interactive")
     write()
