@@ -65,6 +65,7 @@ from tests.tui.export.readme_animation import (
     stale_read_frame,
     use_keys_of_real_demo,
 )
+from tests.tui.story import with_selection
 from tui.compare_state import CompareState
 from tui.dashboard.demo.capabilities import Permissions
 from tui.dashboard.demo.narration import narrate
@@ -218,7 +219,7 @@ def with_path(scene: Scene) -> Scene:
 
 
 def with_stage(scene: Scene, name: StageName) -> Scene:
-    return replace(scene, stage=selection_of(scene.view.incidents[-1], name))
+    return with_selection(scene, stage=selection_of(scene.view.incidents[-1], name))
 
 
 def concept_scenario(page: str, until_s: int, containing: str = "") -> Tutorial:

@@ -141,7 +141,7 @@ def _verdict_in_rows(
         scene.view,
         scene.now,
         # The demo's workload opens rooms that the user hasn't asked for.
-        show_rooms=screen != "overview" or bool(scene.room) or scene.view.load is None,
+        show_rooms=screen != "overview" or bool(scene.selection.room) or scene.view.load is None,
         show_rates=not is_brief,
         show_details=rows == 1 and not is_brief,
         omitted=omitted | _CLIENT_FIGURES if is_large else omitted,

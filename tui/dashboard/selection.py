@@ -9,16 +9,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.observe.details.applications import adjacent_application
-from cluster.observe.details.metrics import PlotName, next_plot, plot_for_click_target
+from cluster.observe.details.metrics import next_plot, plot_for_click_target
 from cluster.observe.details.room_lanes import adjacent_room
 from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.observed import adjacent_ring_name, ring_to_display
-from cluster.observe.stories.traffic_ranking import TrafficKey
-from cluster.observe.view.application import ProcessName
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.names import TAB_DIGITS, Action, ScreenName
 from cluster.values.members import NodeId
@@ -40,16 +37,16 @@ from tui.explain.story_pictures import picture_entries
 from tui.keymap import SCREENS
 from tui.panels.history import RowKey
 from tui.scene import Scene, has_stage_pictures
-from tui.stage_state import StageSelection
 from tui.story_selection import (
     EMPTY_SELECTION,
     TraceSelection,
     apply_trace_click,
     apply_trace_shortcut,
 )
+from tui.tab_selection import TabSelection
 
 
-class Selection(Struct, frozen=True):
+class Selection(TabSelection, frozen=True):
     """The user's navigation state in the dashboard, such as the open screen, the selected node and
     the scroll position. It is independent of the cluster's state.
     """
@@ -58,37 +55,15 @@ class Selection(Struct, frozen=True):
     parent_tab: ScreenName = "overview"
     """The tab to which a detail screen returns."""
     selected: NodeId | None = None
-    room: str = ""
-    application: str = ""
-    """The Erlang application whose supervision tree is shown. An empty string selects the first."""
     look: TraceSelection = EMPTY_SELECTION
     """The selected message sequence and step on the Messages tab."""
-    plot: PlotName | None = None
-    """The enlarged chart."""
     help: bool = False
     filter: str = ""
     """Only items that contain this text are shown."""
-    scroll: int = 0
-    """Scroll offset of a log or a sheet, in rows."""
-    partition: int | None = None
-    """The partition that is selected on the Ring tab."""
-    term: str = ""
-    """The word whose definition is shown. Empty if the sheet is closed."""
-    ring: str = ""
-    """The name of the selected ring of an external system."""
-    group: int = 0
-    """The index of the first group that the Members tab shows."""
     log: bool = False
     """Whether the log of the selected node is open."""
-    followed_process: ProcessName | None = None
-    traffic_row: TrafficKey | None = None
-    """The selected row of an application's traffic table."""
-    stage: StageSelection | None = None
-    """The stage that is selected on the Recovery tab."""
     diagnosis: bool = False
     """Whether the sheet with the whole diagnosis is open."""
-    is_enlarged: bool = False
-    """Whether the Overview shows the followed key's large picture."""
     history_row: RowKey | None = None
     """The selected row of the history's sheet, or None if that sheet is closed."""
 
@@ -235,7 +210,8 @@ def _select_left_or_right(
             partition = 0 if marked is None else (marked + step) % count
             return replace(selection, partition=partition)
         case "recovery" if has_stage_pictures(view):
-            scene = Scene(view, now, selection.selected, stage=selection.stage)
+            stage_only = TabSelection(stage=selection.stage)
+            scene = Scene(view, now, selection.selected, stage_only)
             return replace(selection, stage=adjacent_stage(scene, step), scroll=0)
         case "recovery":
             return replace(selection, selected=_adjacent_node(selection, view, now, step))
@@ -264,7 +240,8 @@ def apply_click(selection: Selection, target: str, view: ClusterView) -> Selecti
         key = next((key for key in keys if click_target(TRAFFIC_TARGET, key) == target), None)
         return replace(selection, traffic_row=None if key == selection.traffic_row else key)
     if target.startswith(STAGE_TARGET):
-        scene = Scene(view, view.at, selection.selected, stage=selection.stage)
+        stage_only = TabSelection(stage=selection.stage)
+        scene = Scene(view, view.at, selection.selected, stage_only)
         return replace(selection, stage=clicked_stage(scene, target), scroll=0)
     if target.startswith(APPLICATION):
         return replace(selection, application=target.removeprefix(APPLICATION), scroll=0)
@@ -282,6 +259,15 @@ def apply_click(selection: Selection, target: str, view: ClusterView) -> Selecti
     return replace(selection, selected=name)
 
 
+def applicable_selection(selection: Selection, view: ClusterView) -> Selection:
+    """Return the selection without the choices that don't apply to this view and the open screen."""
+    return replace(
+        selection,
+        room=selection.room if selection.room in view.rooms.by_name else "",
+        is_enlarged=selection.is_enlarged and selection.screen == "overview",
+    )
+
+
 def clipboard_text(scene: Scene, screen: ScreenName) -> str:
     """Return the selected key, room or HTTP address for the clipboard, or an empty string."""
     if screen == "key":
@@ -289,8 +275,8 @@ def clipboard_text(scene: Scene, screen: ScreenName) -> str:
     node = scene.view.nodes.get(scene.selected) if scene.selected else None
     if screen in ("node", "applications"):
         node = node or next(iter(scene.view.nodes.values()), None)
-    elif scene.room:
-        return scene.room
+    elif scene.selection.room:
+        return scene.selection.room
     return dict(node.extras).get(SHELL_LABEL, node.window or node.name) if node else ""
 
 

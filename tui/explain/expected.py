@@ -16,7 +16,7 @@ def expected_findings(scene: Scene, screen: ScreenName) -> frozenset[str]:
     """Return the names of the rules to omit. A finding stays while the user looks at its subject."""
     if not scene.is_own_demo:
         return frozenset()
-    subject = "rooms" if scene.room else screen
+    subject = "rooms" if scene.selection.room else screen
     names: set[str] = set()
     for entry in assess_health(scene.view, scene.now).entries:
         rule = entry.rule

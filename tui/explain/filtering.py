@@ -50,7 +50,7 @@ def filtered_nodes(scene: Scene) -> list[NodeView]:
 def uses_rooms(scene: Scene) -> bool:
     """Return whether rooms concern the user. The quiz opens its own rooms in the background."""
     has_quiz = scene.can_inject_faults or scene.view.load is not None
-    return bool(scene.room) or not has_quiz
+    return bool(scene.selection.room) or not has_quiz
 
 
 def hidden_rows_text(visible: int, total: int) -> str:

@@ -130,7 +130,7 @@ def followed_name(
 
 
 def followed_in(scene: Scene) -> ProcessName | None:
-    return followed_name(scene.view, scene.now, scene.filter, scene.followed_process)
+    return followed_name(scene.view, scene.now, scene.filter, scene.selection.followed_process)
 
 
 def matching_traffic(view: ClusterView, filter_text: str) -> list[TrafficRow]:
@@ -183,7 +183,7 @@ def adjacent_traffic(
 
 def displayed_story(scene: Scene, traffic: TrafficKey | None = None) -> Story:
     """Return the examples of a row of the traffic table, or else the followed process's story."""
-    choices = traffic, scene.followed_process, scene.filter
+    choices = traffic, scene.selection.followed_process, scene.filter
     sources = *_story_sources(scene.view, scene.now), scene.payloads or None
     return _STORIES.get_for_all(sources, choices, lambda: _build_story(scene, traffic))
 
@@ -191,7 +191,7 @@ def displayed_story(scene: Scene, traffic: TrafficKey | None = None) -> Story:
 def _build_story(scene: Scene, traffic: TrafficKey | None) -> Story:
     if traffic is not None:
         return _example_story(scene, traffic)
-    name = _story_name(scene.view, scene.now, scene.filter, scene.followed_process)
+    name = _story_name(scene.view, scene.now, scene.filter, scene.selection.followed_process)
     if name != ALL_MESSAGES:
         steps = process_story(scene.view, name, scene.message_text)
         return Story((f"what happened to {name[1]}", name[1]), steps, _summary(scene, name))

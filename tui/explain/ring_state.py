@@ -169,7 +169,7 @@ def highlighted_location(scene: Scene) -> PartitionLocation | None:
     """Return the location of the partition to highlight. This is the partition selected on the Ring
     tab. If none is selected, it is the partition of the key that the user follows.
     """
-    table, partition = ring_state(scene).table, scene.partition
+    table, partition = ring_state(scene).table, scene.selection.partition
     of_key = highlighted_key_location(scene)
     if table is None or partition is None:
         return of_key

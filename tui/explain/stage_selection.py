@@ -36,7 +36,10 @@ def selection_of(incident: IncidentAccount | None, name: StageName) -> StageSele
 
 def _selection_on_tab(scene: Scene, name: StageName | None) -> StageSelection:
     """Return the selection of a stage of the displayed incident, which stays chosen if it was."""
-    incident, chosen = displayed_incident(scene), scene.stage.chosen if scene.stage else None
+    incident, chosen = (
+        displayed_incident(scene),
+        scene.selection.stage.chosen if scene.selection.stage else None,
+    )
     return StageSelection(incident.began if incident is not None else 0, name, chosen)
 
 
@@ -45,7 +48,9 @@ def selected_stage_index(
 ) -> int | None:
     """Return the index of the selected stage. A selection doesn't apply to another incident."""
     for index, stage in enumerate(stages):
-        if scene.stage and replace(scene.stage, chosen=None) == selection_of(incident, stage.name):
+        if scene.selection.stage and replace(scene.selection.stage, chosen=None) == selection_of(
+            incident, stage.name
+        ):
             return index
     return None
 
@@ -79,7 +84,7 @@ def clicked_stage(scene: Scene, target: str) -> StageSelection | None:
     """Return the selection after a click on a stage. A second click clears the selection."""
     name = next(name for name in ALL_STAGES if target == f"{STAGE_TARGET}{name}")
     clicked = _selection_on_tab(scene, name)
-    if clicked != scene.stage:
+    if clicked != scene.selection.stage:
         return clicked
     return _selection_on_tab(scene, None) if clicked.chosen is not None else None
 

@@ -26,7 +26,7 @@ def paint_node_log(frame: Frame, scene: Scene, name: str, log: Sequence[str]) ->
             role = "bad" if "[error]" in text else "warn" if "[warning]" in text else ""
             lines += [[(text[x : x + width], role)] for x in range(0, len(text), width)]
     frame.scroll_max = max(0, len(lines) - rows)
-    shown = lines[frame.scroll_max - min(scene.scroll, frame.scroll_max) :]
+    shown = lines[frame.scroll_max - min(scene.selection.scroll, frame.scroll_max) :]
     keys = {"esc": "close", "↑↓": "node", "PgUp PgDn": "scroll", "/": "filter"}
     legend: list[StyledText] = [
         [(format_key_label(key, scene), "accent"), (f" {label}", "muted")]

@@ -74,7 +74,7 @@ def paint_scrolling_popup(
     box = centered_box(area, width, len(lines) + 2)
     rows = max(0, box.height - 2)
     frame.scroll_max = max(0, len(lines) - rows)
-    start = min(scene.scroll, frame.scroll_max)
+    start = min(scene.selection.scroll, frame.scroll_max)
     below = frame.scroll_max - start
     legend: list[StyledText] = [[("esc", "accent"), (" close", "muted")]]
     if frame.scroll_max:

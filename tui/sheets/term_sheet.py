@@ -20,13 +20,13 @@ _LABEL_WIDTH: Final = 15
 
 
 def paint_glossary_popup(frame: Frame, scene: Scene) -> None:
-    """Draw a popup that defines `scene.term`. If the word is unknown, list the known terms."""
+    """Draw a popup that defines `scene.selection.term`. If the word is unknown, list the known terms."""
     area = body_box(frame.width, frame.height)
     width = min(area.width, _WIDTH_MAX) - 4
-    term = look_up(scene.term)
+    term = look_up(scene.selection.term)
     if term is None:
         known = wrap_styled(f"Terms: {', '.join(TERM_NAMES)}.", width, "muted")
-        lines = [*wrap_styled(unknown_term_message(scene.term), width), [], *known]
+        lines = [*wrap_styled(unknown_term_message(scene.selection.term), width), [], *known]
     else:
         lines = _definition_lines(scene, term, width)
     if len(lines) + 2 > area.height:
@@ -63,10 +63,10 @@ def _definition_lines(scene: Scene, term: Term, width: int) -> list[StyledText]:
 
 def _describe_ring_replication(scene: Scene, term: Term) -> str:
     """Describe the replication of the shown named ring, if the term concerns replication."""
-    ring = ring_to_display(scene.view, scene.now, scene.ring)
+    ring = ring_to_display(scene.view, scene.now, scene.selection.ring)
     if ring is None or term.name not in ("quorum", "replica", "replication factor", "ring"):
         return ""
     layout, terms = ring.layout, ring.layout.terms
-    name = f"{terms.ring} {ring_name(scene.view, ring, scene.ring)}"
+    name = f"{terms.ring} {ring_name(scene.view, ring, scene.selection.ring)}"
     text = f"Each {terms.range} of {name} has {format_count(layout.replicas, terms.replica)}"
     return f"{text}, and {terms.quorum} needs {layout.quorum}." if layout.quorum else f"{text}."

@@ -80,7 +80,7 @@ class Operator(SimulatedCluster):
 def test_earlier_incident_opens_its_stages_until_the_user_leaves() -> None:
     operator = Operator().run("kill n2", 3, "start n2", 3, "kill n3", 3)
     assert operator.press("H", "down", "enter").place == ("recovery", "n2")
-    assert operator.scene.stage.name == "silent"
+    assert operator.scene.selection.stage.name == "silent"
     assert operator.press("left", "left").place == ("recovery", "n2")
     assert operator.press("r").scene.walk.incident.subject == "n2"
     assert operator.press("escape").place == ("recovery", "n2")

@@ -17,6 +17,7 @@ from tests.tui.headless import see
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame
 from tui.hosting import FromTalk
+from tui.tab_selection import TabSelection
 from tui.tabs.registry import paint_screen
 
 KEY = "cart"
@@ -265,12 +266,14 @@ async def test_join_stays_visible_until_the_next_fault() -> None:
             large = cards(picture(user, width, 24))
             assert {name for name, rows in large.items() if rows} == {*stored_values(user), giver}
             assert large[giver] in (["was replica"], ["ex-replica"])
-        overview = picture(user, 80, 24, is_enlarged=False)
+        overview = picture(user, 80, 24, selection=TabSelection(is_enlarged=False))
         assert cards(overview)[giver] == [giver, "moved"]
         assert "n6" in cards(overview)
         assert re.search(r"\+n\d", "".join(overview.lines()))
         await perform(user, "slow n1 5ms", 1)
-        assert "moved" not in "".join(picture(user, 80, 24, is_enlarged=False).lines())
+        assert "moved" not in "".join(
+            picture(user, 80, 24, selection=TabSelection(is_enlarged=False)).lines()
+        )
 
 
 @pytest.mark.slow

@@ -15,11 +15,12 @@ from tui.help.manual_pages import page_files
 from tui.help.terms import TERM_NAMES, TERMS, look_up, suggest_similar_terms
 from tui.scene import Scene
 from tui.sheets.term_sheet import paint_glossary_popup
+from tui.tab_selection import TabSelection
 
 
 def sheet(word: str, width: int = 80, height: int = 24) -> str:
     frame = Frame(width, height)
-    paint_glossary_popup(frame, Scene(view_at(DEAD), DEAD, term=word))
+    paint_glossary_popup(frame, Scene(view_at(DEAD), DEAD, selection=TabSelection(term=word)))
     assert_known_roles(frame)
     return " ".join(" ".join(frame.lines()).replace("│", " ").split())
 

@@ -93,9 +93,9 @@ class Pages:
             motion=False,
             timeline=present.timeline and replace(present.timeline, following=False),
             typing=None,
-            term="",
             notice=present.notice,
             glyphs=present.glyphs,
             colour=present.colour,
+            selection=replace(earlier.selection, term=""),
         )
         return Page(screen, scene)

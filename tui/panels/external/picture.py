@@ -88,7 +88,7 @@ def paint_cluster_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
     If the cluster reports a named ring or traffic between its nodes, the diagram includes them.
     """
-    ring = ring_to_display(scene.view, scene.now, scene.ring)
+    ring = ring_to_display(scene.view, scene.now, scene.selection.ring)
     if ring is not None:
         paint_named_ring(frame, scene, box, ring, "ring", _busiest_link_arrows(scene))
     elif scene.view.observed.processes or scene.view.application.lives:
@@ -131,7 +131,7 @@ def is_diagram_worth_showing(scene: Scene) -> bool:
     A named ring doesn't if it has one colour, no sides, and no visible ranges with different owners.
     Nodes without a ring or traffic don't if they have lost their quorum, because no lines connect them.
     """
-    ring = ring_to_display(scene.view, scene.now, scene.ring)
+    ring = ring_to_display(scene.view, scene.now, scene.selection.ring)
     if ring is None and not any(
         each.subcode == "no-majority" for each in scene.view.adapter_findings
     ):
@@ -180,8 +180,8 @@ def highlighted_key_placement(scene: Scene, layout: RingLayout) -> KeyPlacement 
     This is the range selected on the Ring tab. If no range is selected, it is the range that
     contains the key that the user is following. Return None if there is no such range.
     """
-    if scene.partition is not None and layout.ends:
-        index = scene.partition % len(layout.ends)
+    if scene.selection.partition is not None and layout.ends:
+        index = scene.selection.partition % len(layout.ends)
         first, last = range_bounds(layout, index)
         middle = last - (last - first) % ring_size(layout) // 2
         return KeyPlacement(middle, index, owners_of(layout, index))
@@ -287,7 +287,7 @@ def paint_named_ring(
     status, role = ring_status_label(scene, ring, state)
     room = box.width - len(status[-1]) - 13
     more = f" +{ring.count - 1:,}" if ring.count > 1 else ""
-    name = fit(ring_name(scene.view, ring, scene.ring), max(4, room - len(more))) + more
+    name = fit(ring_name(scene.view, ring, scene.selection.ring), max(4, room - len(more))) + more
     kind = capitalized(layout.terms.ring)
     title = first_fitting([f"{kind} {name}"], box.width - len(status[0]) - 11) or name
     subtitle = format_count(len(layout.ends), layout.terms.range)
@@ -335,7 +335,7 @@ def _build_ring_drawing(
     if marked is not None:
         turn = (marked.position - layout.lowest) / ring_size(layout) % 1.0
         texts = (range_label(layout, marked.range), str(marked.range))
-        if scene.partition is None:
+        if scene.selection.partition is None:
             key_text = escape_key(scene.followed_key)
             texts = tuple(shorten(key_text, n) for n in (max(9, box.width // 4), 9))
         pin = RingMarker(turn, texts)
@@ -408,8 +408,8 @@ def _owned_arc_indexes(layout: RingLayout, owner: NodeId | None) -> frozenset[in
 def _ring_legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> list[StyledText]:
     terms, rings = ring.layout.terms, scene.view.observed.rings
     entries: list[StyledText] = []
-    if scene.ring and not any(scene.ring in each.names for each in rings):
-        entries.append([(f"{shorten(scene.ring, 16)} is gone", "warn")])
+    if scene.selection.ring and not any(scene.selection.ring in each.names for each in rings):
+        entries.append([(f"{shorten(scene.selection.ring, 16)} is gone", "warn")])
     if not ring.all_nodes_agree and state.critical.ranges:
         entries.append([(f"{SETS[scene.glyphs].differs} {ring_agreement_text(ring)}", "warn")])
     if len(rings) > 1:

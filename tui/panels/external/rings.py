@@ -73,7 +73,7 @@ def paint_rings(frame: Frame, scene: Scene, body: Box, ring: ObservedRing) -> No
     paint_named_ring(frame, scene, picture, ring, None)
     lookup, rings = side.split_top(LOOKUP_ROWS if side.height >= LOOKUP_ROWS + 4 else side.height)
     needed = len(scene.view.observed.rings) + 3
-    has_lookup = bool(scene.followed_key) or scene.partition is not None
+    has_lookup = bool(scene.followed_key) or scene.selection.partition is not None
     if not has_lookup and side.height >= 9:
         lookup, rings = side.split_top(5)
     notes = [
@@ -222,7 +222,7 @@ def paint_key_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -
     summary = summary if state.is_known else NOT_INSPECTED
     summary += f"; {terms.quorum} needs {layout.quorum}" if layout.quorum else ""
     lines: list[StyledSpan] = []
-    if scene.partition is None and function is not None:
+    if scene.selection.partition is None and function is not None:
         key = shorten(key, max(8, inner.width // 3))
         position = format_position(layout, marked.position)
         lines.append((f"◆ {escape_key(key)} ─▶ {function.label} {position}", "accent"))
@@ -255,7 +255,7 @@ def _paint_ring_list(frame: Frame, scene: Scene, box: Box, selected: ObservedRin
     ]
 
     def ring_name_cell(ring: ObservedRing) -> StyledSpan:
-        text = ring_name(scene.view, ring, scene.ring)
+        text = ring_name(scene.view, ring, scene.selection.ring)
         text += f" +{ring.count - 1:,}" if ring.count > 1 else ""
         here = SETS[scene.glyphs].here
         return (f"{here} {text}", "selection") if ring is selected else (f"  {text}", "")

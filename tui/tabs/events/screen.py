@@ -93,7 +93,7 @@ def _with_whole_headings(window: list[_Line]) -> list[_Line]:
 
 
 def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw the lines of the log, scrolled back by `scene.scroll`."""
+    """Draw the lines of the log, scrolled back by `scene.selection.scroll`."""
     is_unmerged = bool(scene.filter) or (
         scene.timeline is not None and scene.timeline.fact is not None
     )
@@ -106,7 +106,7 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
         note = "/ searches the events of each node" * scene.takes_keys
     count = max(0, box.height - 2)
     frame.scroll_max = max(0, len(lines) - count)
-    later = min(scene.scroll, frame.scroll_max)
+    later = min(scene.selection.scroll, frame.scroll_max)
     shown = _with_whole_headings(lines[max(0, len(lines) - later - count) : len(lines) - later])
     has_rooms = any(line.row and line.row.kind.startswith("room") for line in shown)
     notes = [

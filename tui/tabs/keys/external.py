@@ -34,7 +34,7 @@ _TWO_COLUMNS: Final = 100
 
 def paint_keys_screen(frame: Frame, scene: Scene, body: Box) -> None:
     """Draw the owners of the followed key in each named ring, or say why there are none."""
-    ring = ring_to_display(scene.view, scene.now, scene.ring)
+    ring = ring_to_display(scene.view, scene.now, scene.selection.ring)
     if ring is None:
         message, rest = body.split_top(3 if body.width >= _TWO_COLUMNS else 4)
         reason = unavailable_reason(scene.view, "ring") or unavailable_reason(scene.view, "copies")
@@ -74,7 +74,9 @@ def _paint_key_owners(
 def _ring_owners_and_health_cells(
     scene: Scene, ring: ObservedRing
 ) -> tuple[StyledSpan, StyledSpan, StyledSpan]:
-    name = ring_name(scene.view, ring, scene.ring) + f" +{ring.count - 1:,}" * (ring.count > 1)
+    name = ring_name(scene.view, ring, scene.selection.ring)
+    if ring.count > 1:
+        name += f" +{ring.count - 1:,}"
     placed = place_key(ring.layout, scene.followed_key)
     state = current_availability(scene, ring.layout)
     if invalid_key_reason(scene.view, ring.layout, scene.followed_key):

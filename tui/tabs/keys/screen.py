@@ -47,7 +47,8 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
     paint_chrome(frame, scene, "key")
     if engine_info(scene.view) is not None and ring_state(scene).table is None:
-        paint_keys_screen(frame, replace(scene, partition=None), body_box(width, height))
+        selection = replace(scene.selection, partition=None)
+        paint_keys_screen(frame, replace(scene, selection=selection), body_box(width, height))
         return frame
     seen = scene.inspection
     if not seen.key:

@@ -39,14 +39,14 @@ def group_panels_total_height(scene: Scene, width: int) -> int:
 
 
 def paint_membership_groups(frame: Frame, scene: Scene, box: Box) -> None:
-    """Fill a box with the panels of the groups, starting at `scene.group`."""
+    """Fill a box with the panels of the groups, starting at `scene.selection.group`."""
     groups = scene.view.observed.groups
     width = (
         _WIDTH_ROOMY if group_panels_total_height(scene, box.width) <= box.height else _WIDTH_MIN
     )
     columns = max(1, min(len(groups), box.width // width))
     rows = max(1, min(-(-len(groups) // columns), box.height // group_panel_height(scene)))
-    start = scene.group % len(groups)
+    start = scene.selection.group % len(groups)
     shown = [*groups[start:], *groups[:start]][: columns * rows]
     hidden = len(groups) - len(shown)
     for row in range(rows):

@@ -33,10 +33,10 @@ _BAR_MIN: Final = 5
 
 def paint_application_screen(frame: Frame, scene: Scene, body: Box) -> None:
     upper, table = body.split_bottom(body.height * 2 // 5)
-    story = displayed_story(scene, scene.traffic_row)
+    story = displayed_story(scene, scene.selection.traffic_row)
     content = paint_story_border(frame, scene, upper, story, tab=None)
     if story.summary and content.height >= 6:
-        has_two_lines = content.height >= 14 or scene.traffic_row is not None
+        has_two_lines = content.height >= 14 or scene.selection.traffic_row is not None
         content, below = content.split_bottom(2 if has_two_lines else 1)
         lines = wrap(story.summary, below.width, max_lines=below.height, placeholder="…")
         lines = [fit(line, below.width) for line in lines]
@@ -54,7 +54,7 @@ def paint_application_screen(frame: Frame, scene: Scene, body: Box) -> None:
 
 def _paint_traffic_table(frame: Frame, scene: Scene, box: Box) -> None:
     rows, height = matching_traffic(scene.view, scene.filter), max(0, box.height - 3)
-    position = next((i for i, row in enumerate(rows) if row.key == scene.traffic_row), 0)
+    position = next((i for i, row in enumerate(rows) if row.key == scene.selection.traffic_row), 0)
     shown = rows[max(0, position - height + 1) :][:height]
     rate = short_number(sum(row.messages_per_s for row in rows))
     size = format_bytes(sum(row.bytes_per_s for row in rows))
@@ -62,7 +62,9 @@ def _paint_traffic_table(frame: Frame, scene: Scene, box: Box) -> None:
     if hidden := len(rows) - len(shown):
         notes.append(counted(hidden, "more row"))
     if scene.takes_keys:
-        notes.append("esc returns to the story" if scene.traffic_row else "↓ shows an example")
+        notes.append(
+            "esc returns to the story" if scene.selection.traffic_row else "↓ shows an example"
+        )
     legend = dim_legend_entries(*notes)
     link = max(scene.view.observed.links, key=lambda each: each.queued_bytes, default=None)
     if link is not None and link.queued_bytes > 0:
@@ -89,7 +91,7 @@ def _paint_traffic_table(frame: Frame, scene: Scene, box: Box) -> None:
             frame.text(x, y, SETS[scene.glyphs].bar * cells, _role(row))
         line = Box(inner.x - 1, y, inner.width + 2, 1)
         frame.add_hitbox(*line, click_target(TRAFFIC_TARGET, row.key))
-        if row.key == scene.traffic_row:
+        if row.key == scene.selection.traffic_row:
             frame.text(line.x, y, "▸", "title", bold=True)
             highlight_box(frame, line)
 

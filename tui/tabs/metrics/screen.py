@@ -46,8 +46,8 @@ def prerender_charts(scene: Scene, width: int, height: int) -> None:
 def _lay_out_charts(scene: Scene, area: Box) -> list[_PlacedChart]:
     """Stack the selected chart, or as many charts as fit. The first chart with data names the faults."""
     charts = build_charts(scene)
-    if scene.plot is not None and scene.plot in charts:
-        names = [scene.plot]
+    if scene.selection.plot is not None and scene.selection.plot in charts:
+        names = [scene.selection.plot]
     else:
         names = list(charts)[: max(1, (area.height - 1) // _CHART_ROWS_MIN)]
     drawn = [name for name in names if charts[name].has_values]

@@ -53,7 +53,10 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         return frame
     sentence = summarize_node(scene.view, node.name, scene.now)
     paint_chrome(frame, scene, "applications", node.name, sentence)
-    selected, running = find_application(node, scene.application), supervised_applications(node)
+    selected, running = (
+        find_application(node, scene.selection.application),
+        supervised_applications(node),
+    )
     libraries = ", ".join(item.name for item in node.applications if not item.processes)
     if width >= _SIDE_BY_SIDE_WIDTH:
         side, tree = box.split_left(width // 4)
@@ -103,7 +106,7 @@ def _paint_supervision_tree(
     lines = supervision_tree_lines(application.processes) if application is not None else []
     rows = max(0, box.height - 3)
     frame.scroll_max = max(0, len(lines) - rows)
-    first = min(scene.scroll, frame.scroll_max)
+    first = min(scene.selection.scroll, frame.scroll_max)
     below = frame.scroll_max - first
     live = is_live(node, scene.now)
     inner = paint_panel(

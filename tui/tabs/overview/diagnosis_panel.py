@@ -288,10 +288,10 @@ def _group_and_ring_rows(scene: Scene, width: int) -> Iterator[_DiagnosisRow]:
         more = f" +{len(same) - 1}" * (len(same) > 1)
         state = f"{mark} {group_agreement_text(worst)}"
         yield row([f"{kind} {worst.name}{more}", kind], state, role, ScreenLink("members"))
-    ring = ring_to_display(scene.view, scene.now, scene.ring)
+    ring = ring_to_display(scene.view, scene.now, scene.selection.ring)
     if ring is not None and not is_diagram_worth_showing(scene):
         layout, terms = ring.layout, ring.layout.terms
-        name = f"{capitalized(terms.ring)} {ring_name(scene.view, ring, scene.ring)}"
+        name = f"{capitalized(terms.ring)} {ring_name(scene.view, ring, scene.selection.ring)}"
         shape = f"{format_count(len(layout.ends), terms.range)} × {format_count(layout.replicas, terms.replica)}"
         states, role = ring_status_label(scene, ring, current_availability(scene, layout))
         yield row([f"{name}, {shape}", name], states[0], role, ScreenLink("ring"))

@@ -73,7 +73,7 @@ def _paint_process_moves(frame: Frame, scene: Scene, box: Box, recovery: NodeRec
     ]
     rows = max(0, box.height - 3)
     frame.scroll_max = max(0, len(matching) - rows)
-    moves = matching[min(scene.scroll, frame.scroll_max) :][:rows]
+    moves = matching[min(scene.selection.scroll, frame.scroll_max) :][:rows]
     restarted = sum(count for _, count in recovery.destinations)
     legend: list[StyledText] = [
         [(f"{count:,}", "title"), (f" on {name}", "muted")] for name, count in recovery.destinations

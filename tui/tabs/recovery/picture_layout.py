@@ -74,7 +74,7 @@ def paint_picture_layout(
     has_chart = body.height >= PICTURE_ROWS_MIN + chart_rows_min + _NOTE_ROWS_MIN
     has_second_page = not (has_aside and has_chart)
     frame.scroll_max = int(has_second_page)
-    if has_second_page and scene.scroll:
+    if has_second_page and scene.selection.scroll:
         _paint_chart_page(frame, scene, body, incident, stages, [("PgUp", "picture", "older")])
         return
     is_large = body.width >= LARGE.width and body.height >= LARGE.height

@@ -38,13 +38,13 @@ def paint_explanations(
     escape = "back"
     if join is not None and (box := box_for_join(scene, layout, join)):
         is_lookup = box == layout.lookup
-        if is_lookup and scene.partition is not None:
+        if is_lookup and scene.selection.partition is not None:
             escape = "what the join moved"
         else:
             offer = scores_offer(scene, layout, _RULE_OFFERS) if is_lookup else []
             paint_join_panel(frame, scene, box, join, offer)
             layout = layout.without(box)
-    ranking = marked_ranking(scene) if scene.partition is not None else None
+    ranking = marked_ranking(scene) if scene.selection.partition is not None else None
     if ranking is not None and (box := _box_for_scores(layout, ranking)):
         paint_rule_panel(frame, scene, box, ranking, key_legend(scene, "", "Esc", escape))
         layout = layout.without(box)
@@ -55,7 +55,7 @@ def scores_offer(
     scene: Scene, layout: RingLayout, texts: TextVariants = _NODE_OFFERS
 ) -> list[StyledText]:
     """Return the legend that offers the scores, if selecting the marked partition would show them."""
-    ranking = marked_ranking(scene) if scene.partition is None else None
+    ranking = marked_ranking(scene) if scene.selection.partition is None else None
     if ranking is None or _box_for_scores(layout, ranking) is None:
         return []
     room = layout.lookup.inset(2, 1).width - len("Press →  ")

@@ -52,8 +52,8 @@ _COUNT_ROWS: Final = 3
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame, body = Frame(width, height), body_box(width, height)
-    explains_join = scene.step_picture.explains_join and scene.partition is None
-    if (named := ring_to_display(scene.view, scene.now, scene.ring)) is not None:
+    explains_join = scene.step_picture.explains_join and scene.selection.partition is None
+    if (named := ring_to_display(scene.view, scene.now, scene.selection.ring)) is not None:
         paint_rings(frame, scene, body, named)
     elif explains_join and (join := last_join_result(scene.view, scene.now)) is not None:
         _paint_moves(frame, scene, body, join)

@@ -78,10 +78,14 @@ def _paint_process_list(frame: Frame, scene: Scene, box: Box, processes: Process
     ]
     rows = max(0, box.height - 3)
     frame.scroll_max = max(0, len(matching) - rows)
-    start = min(scene.scroll, frame.scroll_max)
+    start = min(scene.selection.scroll, frame.scroll_max)
     followed = followed_in(scene)
     names = [(process.registry, process.name) for process in matching]
-    if not scene.scroll and scene.followed_process is not None and followed in names:
+    if (
+        not scene.selection.scroll
+        and scene.selection.followed_process is not None
+        and followed in names
+    ):
         start = max(0, names.index(followed) - rows + 1)
     shown = matching[start : start + rows]
     notes = [hidden_rows_text(len(matching), len(processes.processes))]

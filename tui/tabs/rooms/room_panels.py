@@ -105,7 +105,7 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
 
     rooms = _SORTED_ROOMS.get(by_name, scene.filter, filtered_rooms)
     rows = max(0, box.height - 3)
-    position = next((i for i, room in enumerate(rooms) if room.name == scene.room), 0)
+    position = next((i for i, room in enumerate(rooms) if room.name == scene.selection.room), 0)
     start = max(0, min(position - rows // 2, len(rooms) - rows))
     shown = rooms[start : start + rows]
     status = f"{start + 1:,}-{start + len(shown):,} of {len(rooms):,}" if shown else ""
@@ -124,7 +124,7 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
     up = room_host_liveness(view, scene.now, member_agreement(view, scene.now))
     duplicates = _duplicated_room_names(scene)
     for y, room in enumerate(shown, inner.y + 1):
-        bg = "selected.bg" if room.name == scene.room else ""
+        bg = "selected.bg" if room.name == scene.selection.room else ""
         if bg:
             marker = SETS[scene.glyphs].here.ljust(inner.width + 2)
             frame.text(inner.x - 1, y, marker, "selection", bg=bg, bold=True)
@@ -151,7 +151,7 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
 def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the selected room's instances, its home node and its latest events."""
     view, now = scene.view, scene.now
-    room = view.rooms.by_name.get(scene.room)
+    room = view.rooms.by_name.get(scene.selection.room)
     if room is None:
         return
     legend = [[("token: grows at each start; the highest wins", "muted")]]

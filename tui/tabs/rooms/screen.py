@@ -166,7 +166,7 @@ def paint_room_cells(
         cx, cy = x + index % across * detail.cell, lane.y + index // across
         if clicks and cell.mark != "left":
             frame.add_hitbox(cx, cy, max(1, detail.cell - 1), 1, ROOM + cell.room)
-        chosen = cell.room == scene.room and detail.rooms_per_mark == 1
+        chosen = cell.room == scene.selection.room and detail.rooms_per_mark == 1
         if cell.mark == "serving" and not chosen and not detail.names:
             frame.set_cell(cx, cy, *plain)
             continue
@@ -282,7 +282,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         frame, scene, body.split_bottom(least_below)[0], fit_height=least_below > 0
     )
     _, below = body.split_top(lanes.height)
-    selected = scene.room in scene.view.rooms.by_name
+    selected = scene.selection.room in scene.view.rooms.by_name
     if width >= _TWO_PANELS_MIN_WIDTH and (selected or not lanes.names_every_room):
         left, right = below.split_left(_LEFT_PANEL_WIDTH)
         (paint_room_panel if selected else paint_room_list)(frame, scene, left)

@@ -23,7 +23,7 @@ from masterless.cli.text.status import summary_lines
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tests.tui.picture import target_at
 from tests.tui.story import DEAD as DEAD_AT
-from tests.tui.story import scene_at
+from tests.tui.story import scene_at, with_selection
 from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.draw.frame import ScreenLink
 from tui.explain.forecast import upcoming_events
@@ -127,7 +127,7 @@ def test_overview_omits_the_rooms_of_the_quiz_until_the_user_selects_one() -> No
 
     assert "room" not in banner("overview", scene)
     assert "room" in banner("rooms", scene)
-    assert "room" in banner("overview", replace(scene, room="room-1"))
+    assert "room" in banner("overview", with_selection(scene, room="room-1"))
 
 
 @pytest.mark.slow

@@ -39,6 +39,7 @@ from masterless.cli.text.incidents import (
 )
 from masterless.cli.text.status import status_text
 from masterless.cli.text.status_report import build_status
+from tests.tui.story import with_selection
 from tui.dashboard.slow_replay import BEFORE_START, SlowMotionReplay
 from tui.explain.stage_selection import selection_of
 from tui.hosting import InLesson
@@ -207,7 +208,7 @@ async def test_a_truncated_history_shows_no_running_node_as_joining(architecture
     scene = await attach_after_kill(architecture, "n1", 30).scene()
     (incident,) = scene.view.incidents
     for stage in incident_stages(scene.view, scene.now, incident):
-        selected = replace(scene, stage=selection_of(incident, stage.name))
+        selected = with_selection(scene, stage=selection_of(incident, stage.name))
         assert "joining" not in screen_text(selected, "recovery")
 
 

@@ -18,6 +18,7 @@ from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
 from cluster.values.observer.writes import WriteSpan
 from tui.scene import Scene
+from tui.tab_selection import TabSelection
 from tui.tabs.recovery.screen import paint
 
 N1, N2 = NodeId("n1"), NodeId("n2")
@@ -44,7 +45,9 @@ def test_only_the_lane_of_a_killed_node_has_its_outage() -> None:
     assert 2 * SECOND < lanes[N2].totals.current_outage_us <= 3 * SECOND
     assert lanes[N1].totals.current_outage_us == 0
     for size in ((80, 24), (100, 30), (120, 36), (200, 55)):
-        rows = map("".join, paint(Scene(view, view.at, scroll=1), *size).chars)
+        rows = map(
+            "".join, paint(Scene(view, view.at, selection=TabSelection(scroll=1)), *size).chars
+        )
         assert any("│ n2 " in row and ("▆▁▁" in row or "█▁▁" in row) for row in rows), size
 
 

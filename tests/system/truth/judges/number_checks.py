@@ -146,8 +146,8 @@ class NumberJudge:
         owners, total, config = self.owners, self.owned.total(), self.world.config
         digest = blake2b(self.tap.key, digest_size=4).hexdigest()
         partition = int(digest, 16) * len(owners) // 2**32
-        if self.scene.partition is not None:
-            partition = self.scene.partition
+        if self.scene.selection.partition is not None:
+            partition = self.scene.selection.partition
         replicas = len(owners[0])
         up = Counter(len(self.running.keys() & each) for each in owners)
         divided = sum(len({self._side(name) for name in each}) > 1 for each in owners)
@@ -375,10 +375,10 @@ class NumberJudge:
             ),
             rf"(n\d)'s (\d+) rooms? restarted within {TIME}": self._is_recovery,
             r"(n\d)(?: claimed \S+ with token|'s) (\d+)": lambda name, n: (
-                (name, self.scene.room, n) in self.cluster.tokens
+                (name, self.scene.selection.room, n) in self.cluster.tokens
             ),
             r"(n\d) \S (?:running|duplicate)  token (\d+)": lambda name, n: (
-                n == self.running[name].rooms.runner.running[self.scene.room].token.number
+                n == self.running[name].rooms.runner.running[self.scene.selection.room].token.number
             ),
         }
 

@@ -27,6 +27,7 @@ from tests.system.truth.judges.figure_checks import (
 )
 from tests.system.truth.judges.figure_ledger import CLIENTS, CountedCluster
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
+from tests.tui.story import with_selection
 from tests.tui.tabs.overview.inspected import node_table, with_history
 from tests.tui.tabs.overview.simulated import InspectedCluster
 from tui.explain.followed import retained_traces
@@ -203,7 +204,7 @@ def test_counting_reads_as_writes_is_detected() -> None:
 def test_dated_cards_have_the_hints_of_their_time() -> None:
     cluster = cluster_of().run("kill n2", 9, "start n2", 2)
     began = cluster.view.incidents[-1].began
-    scene = replace(cluster.scene, stage=StageSelection(began, "hints"))
+    scene = with_selection(cluster.scene, stage=StageSelection(began, "hints"))
     text = "\n".join(paint_screen("recovery", scene, 120, 36).lines())
     at = began + round(float(re.findall(r"at \+([\d.]+) s +n1", text)[0]) * SECOND)
     painted = row_of_columns(text, "hints")

@@ -24,6 +24,7 @@ from tui.draw.frame import Frame
 from tui.explain.background import OTHER_CLIENTS
 from tui.hosting import InLesson
 from tui.scene import Scene
+from tui.tab_selection import TabSelection
 from tui.tabs.registry import paint_screen
 
 LOST_HINT = "kill n2", 7, "wipe n4", 1, "start n4", 2, "start n2", 3
@@ -99,7 +100,11 @@ def test_merge_of_rooms_is_omitted_only_in_the_demos_own_dashboard(monkeypatch) 
     assert "twice" not in banner(scene)
     assert "DEGRADED" not in banner(scene)
     assert "twice" in banner(scene, "rooms")
-    for other in ({"faults": "none"}, {"mode": InLesson()}, {"room": "room-1"}):
+    for other in (
+        {"faults": "none"},
+        {"mode": InLesson()},
+        {"selection": TabSelection(room="room-1")},
+    ):
         assert "twice" in banner(replace(scene, **other))
     monkeypatch.setattr(rooms, "MERGE_US", 50 * MS)
     assert "twice" in banner(scene)

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS
 from tests.system.truth.judges.number_checks import NumberJudge, WatchedCluster, panels
+from tests.tui.story import with_selection
 from tui.scene import Scene
 from tui.story_selection import displayed_trace, select_adjacent_trace
 from tui.tabs.registry import paint_screen
@@ -33,7 +34,7 @@ def judged_panels(run: str) -> Iterator[tuple[NumberJudge, str]]:
     cluster = WatchedCluster(nodes, rooms=6, answers_per_s=4, **options)
     for steps in moments:
         plain = cluster.run(*steps).scene
-        selecting = replace(plain, selected="n3", room="room-4")
+        selecting = with_selection(replace(plain, selected="n3"), room="room-4")
         for scene, sizes in ((plain, SIZES), (selecting, SIZES[1:2])):
             judge = NumberJudge(cluster, scene)
             for tab, size in product(TABS, sizes):
@@ -68,7 +69,7 @@ def faults_on(cluster: WatchedCluster, scene: Scene, tab: str) -> set[str]:
 def test_the_numbers_of_each_selected_partition_are_true() -> None:
     cluster = WatchedCluster(5, **DEMO).run("add", 3)
     for partition in range(8):
-        assert not faults_on(cluster, replace(cluster.scene, partition=partition), "ring")
+        assert not faults_on(cluster, with_selection(cluster.scene, partition=partition), "ring")
 
 
 @pytest.mark.parametrize("true_scale", [False, True])

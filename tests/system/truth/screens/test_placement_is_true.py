@@ -6,7 +6,6 @@ import re
 from itertools import product
 
 import pytest
-from msgspec.structs import replace
 
 from cluster.config import MS, RingConfig
 from cluster.observe.state.data.placement_rule import partition_ranking
@@ -22,6 +21,7 @@ from tests.system.truth.judges.placement_checks import (
     outcomes,
 )
 from tests.system.truth.runs.delivery import StreamedCluster
+from tests.tui.story import with_selection
 from tui.explain.last_join import last_join_result, modulo_moved_share
 from tui.scene import Scene
 from tui.tabs.registry import paint_screen
@@ -47,7 +47,7 @@ def assert_join_and_scores_are_true(nodes: int, partitions: int, replicas: int) 
         assert re.search(r"took .*(gave one|between).* moved \d+%.* would move", text), size
         assert not false_statements(text, rings, partition=0)
     for size, partition in product(SIZES, range(8)):
-        text = ring_tab(replace(cluster.scene, partition=partition), size)
+        text = ring_tab(with_selection(cluster.scene, partition=partition), size)
         assert not false_statements(text, rings, partition)
         decisions, bars = outcomes(rings[1], partition), re.findall(BAR, text)
         names = [name for name, *_ in bars]
@@ -78,7 +78,7 @@ def test_join_and_scores_of_other_clusters_are_true(shape: tuple[int, int, int])
 def test_no_load_limit_is_stated_if_a_node_exceeds_it() -> None:
     cluster = StreamedCluster(4, profile="interactive", partitions=11).run("add", 4)
     assert max(ring_of(cluster).replica_counts().values()) > limit(ring_of(cluster))
-    scenes = [replace(cluster.scene, partition=number) for number in (None, *range(11))]
+    scenes = [with_selection(cluster.scene, partition=number) for number in (None, *range(11))]
     text = " ".join(ring_tab(scene, size) for scene, size in product(scenes, SIZES[:2]))
     assert re.search(r"moved \d+ between.*skipped", text)
     assert not re.search(r"limit(:| of) \d", text)

@@ -22,6 +22,7 @@ from tests.system.truth.judges.figure_ledger import CLIENTS, CountedCluster
 from tests.system.truth.judges.number_checks import WatchedCluster
 from tests.system.truth.runs.delivery import StreamedCluster
 from tests.system.truth.runs.wiretap import Wiretap
+from tests.tui.story import with_selection
 from tui.explain.stage_pictures import stage_picture
 from tui.tabs.registry import paint_screen
 
@@ -287,7 +288,7 @@ def test_forecast_of_a_removal_comes_true() -> None:
 
 def test_lanes_count_the_writes_that_each_node_acknowledged() -> None:
     cluster = CountedCluster(lambda facts, _: facts, 3, answers_per_s=20, background_writes=False)
-    lines = paint_screen("recovery", replace(cluster.run(4).scene, scroll=1), 80, 24).lines()
+    lines = paint_screen("recovery", with_selection(cluster.run(4).scene, scroll=1), 80, 24).lines()
     lanes = re.findall(r"(?m)^│ (n\d)  \D+ (\d+) ", "\n".join(lines))
     assert len(lanes) == 3
     for name, count in lanes:

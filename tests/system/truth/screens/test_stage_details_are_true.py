@@ -18,6 +18,7 @@ from cluster.util.glyphs import SETS
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.judges.number_checks import WatchedCluster
+from tests.tui.story import with_selection
 from tui.panels.stages.chart import FIGURE_COLUMNS
 from tui.panels.stages.chart_figures import incident_time_axis
 from tui.panels.stages.chart_texts import describe_stage_status
@@ -119,7 +120,7 @@ def test_details_of_finished_stages_are_true(profile: str, steps: tuple, expecte
     incident = incident_accounts(scene.view, scene.now)[-1]
     painted = "\n".join(paint_screen("recovery", scene, 120, 36).lines())
     assert expected in painted
-    narrow = paint_screen("recovery", replace(scene, scroll=1), 80, 24).lines()
+    narrow = paint_screen("recovery", with_selection(scene, scroll=1), 80, 24).lines()
     assert not any("finished" in line for line in narrow), "a wording is too long"
     for stage in incident.stages:
         # `test_recovery_figures.py` judges the stages that have a count.

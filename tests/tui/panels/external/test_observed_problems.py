@@ -25,6 +25,7 @@ from tests.tui.observed_cluster import NAMES, A, B, C, D, ObservedCluster, even_
 from tui.chrome.links import FIGURE
 from tui.draw.wrapping import fit_sentence
 from tui.explain.forecast import upcoming_events
+from tui.tab_selection import TabSelection
 from tui.tabs.registry import PAINTERS, paint_screen
 
 
@@ -210,7 +211,7 @@ def test_a_deleted_ring_is_reported() -> None:
     cluster = polled()
     cluster.rings = {"orders": cluster.rings["orders"]}
     cluster.poll(2)
-    assert "users is gone" in text(cluster, "ring", ring="users")
+    assert "users is gone" in text(cluster, "ring", selection=TabSelection(ring="users"))
     assert "database users" in log(cluster)
 
 

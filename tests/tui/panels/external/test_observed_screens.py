@@ -39,6 +39,7 @@ from tests.tui.observed_cluster import (
 )
 from tui.dashboard.selection import Selection, apply_shortcut
 from tui.panels.external.picture import PARTS, worst_health_per_arc
+from tui.tab_selection import TabSelection
 from tui.tabs.registry import PAINTERS, paint_screen
 
 
@@ -95,7 +96,10 @@ def test_every_screen_can_be_painted_at_any_size(count: int) -> None:
     for size in ((40, 12), (72, 20), (100, 30)):
         for screen in PAINTERS:
             scene = cluster.scene(
-                selected=cluster.names[-1], partition=3, colour=False, glyphs="ascii"
+                selected=cluster.names[-1],
+                colour=False,
+                glyphs="ascii",
+                selection=TabSelection(partition=3),
             )
             assert len(paint_screen(screen, scene, *size).lines()) == size[1]
 
@@ -104,7 +108,13 @@ def test_the_shortcut_switches_rings_and_the_worst_ring_is_the_default() -> None
     cluster = failing()
     selection = apply_shortcut(Selection("ring"), "next_ring", cluster.view, cluster.at)
     assert "Database users" in text(cluster, "ring", (120, 36))
-    shown = text(cluster, "ring", (120, 36), ring=selection.ring, followed_key="123456789")
+    shown = text(
+        cluster,
+        "ring",
+        (120, 36),
+        followed_key="123456789",
+        selection=TabSelection(ring=selection.ring),
+    )
     assert all(part in shown for part in ("Database orders", "2 of 3 nodes agree", "shop4 (dead)"))
 
 

@@ -16,7 +16,7 @@ from cluster.observe.view.model import NodeView
 from cluster.values.members import NodeId
 from tests.tui.narrator import names, table
 from tests.tui.observed_cluster import NAMES, ObservedCluster, even_layout
-from tests.tui.story import QUIET, SECOND
+from tests.tui.story import QUIET, SECOND, with_selection
 from tests.tui.tabs.ring_scenes import after_join, cluster_of, switch
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
@@ -96,7 +96,7 @@ def test_node_that_only_catches_up_highlights_nothing() -> None:
 
 @pytest.mark.parametrize("size", [(80, 24), (90, 26)])
 def test_small_ring_tab_shows_every_replica(size: tuple[int, int]) -> None:
-    lines = paint_screen("ring", replace(cluster_of(5), partition=0), *size).lines()
+    lines = paint_screen("ring", with_selection(cluster_of(5), partition=0), *size).lines()
     for index, name in enumerate(FIVE.members):
         (row,) = re.findall(f"│ {name} .([·■]{{63}})", "\n".join(lines))
         assert row == "".join("·■"[index in owners] for owners in FIVE.owners[1:])

@@ -12,7 +12,7 @@ from cluster.observe.view.model import EVENTS_MAX, ClusterView, EventLine
 from cluster.observe.wording.event_rows import SUSPICION_KINDS
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
-from tests.tui.story import BACK, DEAD, QUIET, SECOND, START, scene_at
+from tests.tui.story import BACK, DEAD, QUIET, SECOND, START, scene_at, with_selection
 from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
@@ -236,7 +236,9 @@ def test_every_heading_has_a_row_at_every_scroll_position(height: int) -> None:
     scene = SimulatedCluster(partitions=8).run("kill n4", 2, "start n4", 3).scene
     assert scene.view.incidents[0].ended
     for scroll in range(paint(scene, 120, height).scroll_max + 1):
-        for line, below in pairwise(paint(replace(scene, scroll=scroll), 120, height).lines()):
+        for line, below in pairwise(
+            paint(with_selection(scene, scroll=scroll), 120, height).lines()
+        ):
             if line.startswith("│") and "───" in line:
                 assert re.search(r"\d\d:\d\d", below), (scroll, line)
 

@@ -31,6 +31,7 @@ from tui.explain.followed_process import (
     matching_traffic,
 )
 from tui.panels.external.process_tags import name_counts, process_badges
+from tui.tab_selection import TabSelection
 from tui.tabs.registry import paint_screen
 
 
@@ -150,7 +151,9 @@ def test_keys_and_clicks_select_traffic_and_names(lost: ObservedApplication) -> 
     assert press(lost, selection, "back", "back") == Selection("messages")
     for screen in ("messages", "rooms"):
         name = press(lost, Selection(screen), "right").followed_process
-        assert list(process_badges(lost.scene(followed_process=name))) == [N2]
+        assert list(process_badges(lost.scene(selection=TabSelection(followed_process=name)))) == [
+            N2
+        ]
 
 
 def test_an_inspected_cluster_shows_both_duplicates_without_any_message() -> None:
@@ -169,7 +172,10 @@ def test_long_and_wide_text_stays_inside_every_size(size: tuple[int, int]) -> No
     app.list_names(wide)
     call = app.call(wide)
     app.heal_and_lose_writes()
-    scene = app.scene(payloads={call.id: "値" * 300}, followed_process=(wide.registry, wide.name))
+    scene = app.scene(
+        payloads={call.id: "値" * 300},
+        selection=TabSelection(followed_process=(wide.registry, wide.name)),
+    )
     for screen in ("overview", "messages", "rooms", "ring"):
         frame = paint_screen(screen, scene, *size)
         assert_known_roles(frame)
@@ -212,7 +218,9 @@ def test_heartbeats_and_audit_reads_are_drawn_only_on_request() -> None:
     def topics(**fields: Any) -> set[str]:
         return {step.rows[0].topic for step in displayed_story(app.scene(**fields)).steps}
 
-    assert topics() == topics(followed_process=ALL_MESSAGES) == {"call :add"}
+    assert (
+        topics() == topics(selection=TabSelection(followed_process=ALL_MESSAGES)) == {"call :add"}
+    )
     assert topics(filter="cart") == {"call :add", "call :has", "cast :hb"}
 
 

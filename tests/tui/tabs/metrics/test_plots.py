@@ -42,6 +42,7 @@ from tests.tui.story import (
     split_story,
     story,
     view_at,
+    with_selection,
 )
 from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.dashboard.pacing import precompute_charts
@@ -80,7 +81,7 @@ def test_plots_screen_matches_golden_file(moment: str, width: int, height: int) 
 
 @pytest.mark.slow
 def test_enlarged_plot_matches_golden_file() -> None:
-    scene = replace(scene_at(RECOVERED), plot="latency")
+    scene = with_selection(scene_at(RECOVERED), plot="latency")
     assert_golden_body("plots-latency-120x36", paint(scene, 120, 36))
 
 
@@ -119,7 +120,7 @@ def test_frame_has_the_requested_size_at_any_time(
     plot: PlotName | None,
     glyphs: GlyphSet,
 ) -> None:
-    scene = replace(scene_at(at, scenario), plot=plot, glyphs=glyphs)
+    scene = with_selection(replace(scene_at(at, scenario), glyphs=glyphs), plot=plot)
     frame = paint(scene, width, height)
     assert [len(row) for row in frame.chars] == [width] * height
     assert [len(row) for row in frame.inks] == [width] * height
@@ -280,7 +281,7 @@ def test_logarithmic_ticks_fall_exactly_on_rows(power: int, peak: float, rows: i
 
 @pytest.mark.parametrize("plot", [None, *PLOTS])
 def test_a_healthy_cluster_has_no_red_or_amber_series(plot: PlotName | None) -> None:
-    frame = paint(replace(scene_at(QUIET), plot=plot), 200, 55)
+    frame = paint(with_selection(scene_at(QUIET), plot=plot), 200, 55)
     roles = {style_by_id(ink).fg for row in frame.inks[2:-2] for ink in row}
     assert roles <= {
         "",

@@ -19,6 +19,7 @@ from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from tests.system.truth.judges.owner_checks import BAR, panel_text
 from tests.tui.picture import assert_golden_body, assert_known_roles
+from tests.tui.story import with_selection
 from tests.tui.tabs.overview.simulated import SimulatedCluster, card_regions, cards, figures
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.panel import Box
@@ -229,7 +230,7 @@ def test_rooms_and_audits_of_the_quiz_are_omitted_until_the_user_selects_a_room(
         return "\n".join(paint(scene, 200, 55).lines()[1:])
 
     assert re.findall(r"room|audit|more\)", below_tabs(scene)) == []
-    assert "room" in below_tabs(replace(scene, room="room-1"))
+    assert "room" in below_tabs(with_selection(scene, room="room-1"))
 
 
 def test_concurrent_versions_of_a_set_are_not_called_siblings() -> None:

@@ -13,6 +13,7 @@ from cluster.observe.health.findings import cluster_state
 from tests.system.truth.judges.fork_checks import fork_text
 from tests.tui.dashboard.obedient_reader import named_key, next_step_text, strip_rows
 from tests.tui.export.readme_animation import readme_frames
+from tests.tui.story import with_selection
 from tests.tui.tabs.overview.reading_time import (
     CHARACTERS_PER_SECOND,
     Reader,
@@ -184,7 +185,9 @@ def test_explanations_of_the_ring_stay_long_enough(partition: int | None, subjec
     cluster = demo().run(3)
 
     def panel_rows(size: tuple[int, int]) -> list[str]:
-        return paint_screen("ring", replace(cluster.scene, partition=partition), *size).lines()[2:]
+        return paint_screen(
+            "ring", with_selection(cluster.scene, partition=partition), *size
+        ).lines()[2:]
 
     readers = {size: Reader(panel_rows(size)) for size in SIZES}
     began = cluster.run("add").now

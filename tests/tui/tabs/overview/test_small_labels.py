@@ -5,10 +5,9 @@ from __future__ import annotations
 import re
 
 import pytest
-from msgspec.structs import replace
 
 from cluster.config import MS
-from tests.tui.story import RECOVERED, scene_at
+from tests.tui.story import RECOVERED, scene_at, with_selection
 from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.explain.stage_selection import selection_of
 from tui.tabs.registry import paint_screen
@@ -29,5 +28,5 @@ def test_no_word_is_cut_during_a_split_and_its_heal(seed) -> None:
 @pytest.mark.parametrize("size", [(80, 24), (120, 36)])
 def test_a_skipped_stage_is_not_described_as_a_fact(size) -> None:
     scene = scene_at(RECOVERED)
-    scene = replace(scene, stage=selection_of(scene.view.incidents[0], "rebuilt"))
+    scene = with_selection(scene, stage=selection_of(scene.view.incidents[0], "rebuilt"))
     assert "If this stage runs:" in "".join(paint_screen("recovery", scene, *size).lines())

@@ -32,6 +32,7 @@ from tests.tui.story import (
     removed_story,
     scene_at,
     split_story,
+    with_selection,
 )
 from tui.chrome.layout import body_box
 from tui.chrome.painter import paint_chrome
@@ -282,7 +283,7 @@ def test_the_recovery_time_excludes_the_time_that_the_node_was_down() -> None:
 def test_a_small_terminal_keeps_the_costs() -> None:
     split = scene_at(KILLED + 5 * SECOND, split_story)
     for scene, cost in ((scene_at(DEAD), "2 of 3 replicas"), (split, "writes/s")):
-        frame = paint(replace(scene, scroll=1), 80, 24)
+        frame = paint(with_selection(scene, scroll=1), 80, 24)
         for label in (cost, "writes/s"):
             assert f"   {label} " in text(frame)
         assert all({"▇", "┃"} & set(row(frame, number)) for number in (1, 2, 3))

@@ -14,7 +14,7 @@ from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import parse_fault
 from tests.tui.picture import target_at
-from tests.tui.story import DEAD, RECOVERED, SUSPECTED, scene_at
+from tests.tui.story import DEAD, RECOVERED, SUSPECTED, scene_at, with_selection
 from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.draw.frame import Button, ScreenLink
@@ -27,6 +27,7 @@ from tui.explain.stage_selection import (
 from tui.explain.stages import displayed_incident
 from tui.keymap import resolve_action
 from tui.scene import Scene
+from tui.tab_selection import TabSelection
 from tui.tabs.recovery.screen import paint
 
 ON_TAB = Selection(screen="recovery")
@@ -41,7 +42,7 @@ def press(scene: Scene, *actions: Action, selection: Selection = ON_TAB) -> Sele
 
 
 def drawn(scene: Scene, selection: Selection = ON_TAB) -> str:
-    scene = replace(scene, stage=selection.stage)
+    scene = with_selection(scene, stage=selection.stage)
     incident = displayed_incident(scene)
     stages = incident_stages(scene.view, scene.now, incident)
     return stages[drawn_stage_index(scene, incident, stages)].name
@@ -97,7 +98,7 @@ def test_a_click_selects_a_stage_and_a_second_click_clears_it(size: tuple[int, i
     assert isinstance(target, str)
     selection = apply_click(ON_TAB, target, scene.view)
     assert drawn(scene, selection) == "silent"
-    assert "Silent" in paint(replace(scene, stage=selection.stage), *size).lines()[2]
+    assert "Silent" in paint(with_selection(scene, stage=selection.stage), *size).lines()[2]
     assert apply_click(selection, target, scene.view) == ON_TAB
 
 
@@ -105,7 +106,9 @@ def test_a_click_selects_a_stage_and_a_second_click_clears_it(size: tuple[int, i
 def test_the_messages_of_a_stage_are_one_click_away(size: tuple[int, int]) -> None:
     scene = scene_at(RECOVERED)
     (incident,) = scene.view.incidents
-    scene = replace(scene, stage=apply_click(ON_TAB, f"{STAGE_TARGET}dead", scene.view).stage)
+    scene = with_selection(
+        scene, stage=apply_click(ON_TAB, f"{STAGE_TARGET}dead", scene.view).stage
+    )
     assert Button("only") in [hit.target for hit in paint(scene, *size).hits]
     ended = incident.stage("dead").ended
     assert drawn_stage_messages(scene) == ScreenLink("messages", incident.subject, at=ended)
@@ -121,18 +124,27 @@ def test_the_messages_of_the_detection_are_those_of_the_drawn_incident() -> None
         if command:
             simulation.apply_action(parse_fault(command))
     stage = apply_click(ON_TAB, f"{STAGE_TARGET}dead", view).stage
-    story = with_story_of_drawn_stage(Scene(view, world.now, stage=stage), view).story
+    story = with_story_of_drawn_stage(
+        Scene(view, world.now, selection=TabSelection(stage=stage)), view
+    ).story
     assert story is not None
     assert (story.subject, story.about) == ("accusation", "n2")
     (incident,) = view.incidents
     later = replace(view, incidents=(replace(incident, began=incident.began + 5 * SECOND),))
     stage = apply_click(ON_TAB, f"{STAGE_TARGET}dead", later).stage
-    assert with_story_of_drawn_stage(Scene(later, world.now, stage=stage), later).story is None
+    assert (
+        with_story_of_drawn_stage(
+            Scene(later, world.now, selection=TabSelection(stage=stage)), later
+        ).story
+        is None
+    )
 
 
 def test_a_skipped_stage_has_no_messages() -> None:
     scene = scene_at(RECOVERED)
-    scene = replace(scene, stage=apply_click(ON_TAB, f"{STAGE_TARGET}rebuilt", scene.view).stage)
+    scene = with_selection(
+        scene, stage=apply_click(ON_TAB, f"{STAGE_TARGET}rebuilt", scene.view).stage
+    )
     assert drawn_stage_messages(scene) is None
 
 
@@ -141,7 +153,9 @@ def test_every_size_reaches_the_chart_the_graphs_and_the_checks(size: tuple[int,
     scene = scene_at(RECOVERED)
     first = paint(scene, *size)
     assert (Button("newer") in [hit.target for hit in first.hits]) == bool(first.scroll_max)
-    pages = [paint(replace(scene, scroll=page), *size) for page in range(first.scroll_max + 1)]
+    pages = [
+        paint(with_selection(scene, scroll=page), *size) for page in range(first.scroll_max + 1)
+    ]
     shown = "\n".join(line for page in pages for line in page.lines())
     for part in ("took", "2 of 3 replicas", "writes/s", "2,700", "returned after"):
         assert part in shown

@@ -14,6 +14,7 @@ from cluster.config import MS
 from cluster.observe.view.model import ClusterView
 from tests.tui.tabs.overview.simulated import InspectedCluster, SimulatedCluster
 from tui.scene import Scene
+from tui.tab_selection import TabSelection
 from tui.tabs.registry import paint_screen
 
 pytestmark = pytest.mark.slow
@@ -43,7 +44,10 @@ def table_rows(text: str) -> list[int]:
 
 @pytest.mark.parametrize("size", SIZES)
 def test_scores_are_offered_at_rest_and_shown_on_request(size: tuple[int, int]) -> None:
-    rest, selected = shown(scene_after(), size), shown(scene_after(), size, partition=3)
+    rest, selected = (
+        shown(scene_after(), size),
+        shown(scene_after(), size, selection=TabSelection(partition=3)),
+    )
     assert (OFFER in rest, "W = 2" in rest, RULE in rest) == (True, True, False)
     assert (OFFER in selected, RULE in selected) == (False, True)
     assert table_rows(selected) == table_rows(rest)
@@ -54,10 +58,10 @@ def test_scores_are_offered_at_rest_and_shown_on_request(size: tuple[int, int]) 
 def test_scores_give_way_to_a_warning(size: tuple[int, int]) -> None:
     killed, split = scene_after("kill n4", 3), scene_after("split n1,n2", 9)
     for scene, warning in ((killed, "n4 is down"), (split, "divides")):
-        text = shown(scene, size, partition=3)
+        text = shown(scene, size, selection=TabSelection(partition=3))
         assert (warning in text, RULE in text) == (True, False)
     assert OFFER not in shown(split, size)
-    assert RULE in shown(killed, size, partition=2)
+    assert RULE in shown(killed, size, selection=TabSelection(partition=2))
 
 
 @pytest.mark.parametrize(
@@ -67,7 +71,7 @@ def test_scores_give_way_to_a_warning(size: tuple[int, int]) -> None:
 def test_nothing_is_explained_where_scores_decide_nothing(nodes: int, architecture: str) -> None:
     scene = demo(nodes, architecture=architecture).run("add", 2).scene
     for partition in (None, *range(8)):
-        text = shown(scene, partition=partition)
+        text = shown(scene, selection=TabSelection(partition=partition))
         assert not any(each in text for each in (RULE, OFFER, RESULT))
 
 
@@ -124,7 +128,9 @@ def test_offers_lead_to_their_pictures_at_every_size() -> None:
     for size in product((20, 50, 72, 80, 100, 160), (6, 16, 21, 24, 40)):
         rest = shown(scene, size)
         assert RESULT in rest or POINTER not in shown(scene, size, "overview"), size
-        assert RULE in shown(scene, size, partition=5) or OFFER not in rest, size
+        assert (
+            RULE in shown(scene, size, selection=TabSelection(partition=5)) or OFFER not in rest
+        ), size
     assert all(POINTER in shown(scene, size, "overview") for size in SIZES)
 
 

@@ -26,6 +26,7 @@ from tests.tui.story import (
     removed_story,
     scene_at,
     split_story,
+    with_selection,
 )
 from tests.tui.tabs.ring_scenes import cluster_of, redis
 from tui.draw.frame import Frame, style_by_id
@@ -207,7 +208,7 @@ def test_lookup_leads_from_the_key_to_its_replicas_and_fallbacks() -> None:
 
 
 def test_selected_partition_takes_the_place_of_the_key() -> None:
-    frame = paint(replace(cluster_of(5), partition=7), 120, 36)
+    frame = paint(with_selection(cluster_of(5), partition=7), 120, 36)
     replicas = " +".join(FIVE.members[owner] for owner in FIVE.owners[7])
     assert re.search(f"◆ 7 +{replicas}", text(frame))
     assert not re.search(r"\bcat\b", text(frame))

@@ -36,12 +36,14 @@ from tests.tui.rooms_story import (
     twins,
     view_at,
 )
+from tests.tui.story import with_selection
 from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.draw.frame import ROOM, Frame, style_by_id
 from tui.keymap import resolve_action
 from tui.scene import Scene
 from tui.sheets.help import paint_help
+from tui.tab_selection import TabSelection
 from tui.tabs.rooms.screen import choose_detail_level, paint
 
 SIZES = [(120, 36), (80, 24)]
@@ -61,7 +63,9 @@ def text(frame: Frame) -> str:
 
 def scene(moment: str, **changes: object) -> Scene:
     at, scenario, room = MOMENTS[moment]
-    return replace(scene_at(at, scenario, room=room, selected=None), **changes)
+    return replace(
+        scene_at(at, scenario, selected=None, selection=TabSelection(room=room)), **changes
+    )
 
 
 def lane(frame: Frame, name: str) -> str:
@@ -180,7 +184,7 @@ def test_moved_room_is_briefly_marked_at_its_source_and_target() -> None:
         there = {n: [c.mark for c in cells if c.room == "room-6"] for n, cells in drawn.items()}
         assert there[N4] == [m for m in marks[:1] if m]
         assert there[flight.to] == [marks[1]]
-    frame = paint(scene("emptying", room=""), 120, 36)
+    frame = paint(scene("emptying", selection=TabSelection(room="")), 120, 36)
     assert "↓ room-6" in lane(frame, "n4")
 
 
@@ -196,7 +200,7 @@ def test_line_connects_the_source_and_target_lanes_of_a_move() -> None:
 @pytest.mark.slow
 def test_rooms_that_run_twice_are_marked_in_both_lanes() -> None:
     view = view_at(TWINS, twins)
-    frame = paint(scene("twins", room=""), 120, 36)
+    frame = paint(scene("twins", selection=TabSelection(room="")), 120, 36)
     double = [r for r in view.rooms.by_name.values() if len(r.instances) == 2]
     assert len(double) > 4
     for room in double:
@@ -329,13 +333,13 @@ def test_a_merged_duplicate_is_reported_once() -> None:
 def test_unknown_start_time_is_not_drawn_as_a_duration(state: str, has_instance: bool) -> None:
     calm = scene("calm")
     rooms = calm.view.rooms
-    room = rooms.by_name[calm.room]
+    room = rooms.by_name[calm.selection.room]
     places = (replace(room.instances[0], state=state, since=0),) if has_instance else ()
     by_name = {room.name: replace(room, instances=places, since=0)}
     view = replace(calm.view, rooms=replace(rooms, by_name=by_name))
     for size in SIZES:
         for selected in (room.name, ""):
-            screen = text(paint(replace(calm, view=view, room=selected), *size))
+            screen = text(paint(with_selection(replace(calm, view=view), room=selected), *size))
             assert room.name in screen
             assert duration(calm.now) not in screen
 
