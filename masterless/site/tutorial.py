@@ -193,7 +193,8 @@ class PageTutorial(PageApp, TutorialApp):
         if view is None or self.session is None:
             return page_diagram(scene)
         # The client also shows the requests that the lesson sends for the reader.
-        scene = replace(scene, finished_operations=tuple(self.session.backend.operations))
+        sent = tuple(self.session.backend.operations)
+        scene = replace(scene, own_requests=replace(scene.own_requests, finished=sent))
         focus = focus_of(view, scene)
         scene = focus_scene(scene, focus)
         diagram = with_request_arrows(focus_diagram(page_diagram(scene), scene, focus), scene)

@@ -75,6 +75,7 @@ from tui.dashboard.key_tab.key_operations import choose_coordinator
 from tui.draw.frame import Frame
 from tui.explain.stage_selection import selection_of
 from tui.export.files import render_animated_svg
+from tui.own_requests import OwnRequests
 from tui.scene import Scene
 from tui.step_mode import StepModeView
 from tui.tabs.registry import paint_screen
@@ -196,8 +197,8 @@ class Tutorial:
             simulated=Simulated(SEED, speed=1.0, actual_speed=1.0),
             timeline=TimelineStatus(begin, self.now, live=True, following=True, marks=marks),
             followed_key=self._operation.key if self._operation else "",
-            operation=self._operation,
             stepping=StepModeView(self._stepping) if self._stepping else None,
+            own_requests=OwnRequests(latest=self._operation),
         )
 
 
@@ -291,7 +292,9 @@ def stored_key_scene() -> Scene:
     cluster = Tutorial(Setup(SEED, nodes=int(nodes), rooms=0, answers_per_s=0))
     cluster.run(16 * SECOND)
     cluster.put(key, value, NodeId("n1"))
-    return replace(cluster.scene(), inspection=cluster.inspect(key), operation=None)
+    return replace(
+        cluster.scene(), inspection=cluster.inspect(key), own_requests=OwnRequests(latest=None)
+    )
 
 
 def inspected_scene() -> Scene:

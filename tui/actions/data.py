@@ -40,10 +40,10 @@ def suggested_key(scene: Scene) -> str:
 
 def suggested_value(scene: Scene) -> str:
     """Return a value that differs from those of the user's recent and unfinished writes."""
-    used = {operation.value for operation in scene.finished_operations}
-    if scene.operation is not None:
-        used.add(scene.operation.value)
-    number = scene.write_count + 1
+    used = {operation.value for operation in scene.own_requests.finished}
+    if scene.own_requests.latest is not None:
+        used.add(scene.own_requests.latest.value)
+    number = scene.own_requests.write_count + 1
     while f"v{number}" in used:
         number += 1
     return f"v{number}"
@@ -114,7 +114,7 @@ def _suggested_request(scene: Scene, verb: RequestVerb) -> KeyRequest:
         return KeyRequest(verb, suggested_key(scene))
     earlier = [
         each
-        for each in scene.finished_operations
+        for each in scene.own_requests.finished
         if each.row.updates == type_name and each.outcome == "ok"
     ]
     key = earlier[-1].key if earlier else _TYPED_EXAMPLE_KEYS[type_name]
@@ -127,7 +127,7 @@ def _suggested_request(scene: Scene, verb: RequestVerb) -> KeyRequest:
 
 def key_offers(scene: Scene) -> Iterator[Offer]:
     current = suggested_key(scene)
-    for key in dict.fromkeys((current, *scene.recent_keys, *EXAMPLE_KEYS)):
+    for key in dict.fromkeys((current, *scene.own_requests.recent_keys, *EXAMPLE_KEYS)):
         if not key.startswith(WORKLOAD_PREFIX):
             label = f"Use the key {truncate_label(escape_key(key))}"
             yield Offer(f"key {key}", label, "prompt", FollowKey(key), chosen=key == current)

@@ -85,7 +85,7 @@ def _is_request_for(story: PicturedStory, key: str) -> bool:
 
 
 def _latest_operation_at(scene: Scene) -> int:
-    return max((each.at for each in scene.finished_operations if each.at <= scene.now), default=0)
+    return max((each.at for each in scene.own_requests.finished if each.at <= scene.now), default=0)
 
 
 def _is_old_change(scene: Scene, chapter: Chapter) -> bool:

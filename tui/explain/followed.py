@@ -107,7 +107,7 @@ def _written_value(scene: Scene, trace: CausalTrace) -> str:
 
 def latest_own_request(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
     """Return the user's last request for a trace's key that its first node can have just received."""
-    for own in (scene.operation, *reversed(scene.finished_operations)):
+    for own in (scene.own_requests.latest, *reversed(scene.own_requests.finished)):
         if own is None or own.node != trace.about or not is_trace_of_key(trace, own.key):
             continue
         if 0 <= trace.began - own.at < _REQUEST_DELAY_US:
@@ -129,7 +129,7 @@ def find_own_read(scene: Scene, trace: CausalTrace) -> KeyOperation | None:
             return None
     # Only the entry in the history says whether the read was stale.
     request = (own.verb, own.key, own.node, own.at)
-    finished = reversed(scene.finished_operations)
+    finished = reversed(scene.own_requests.finished)
     return next((op for op in finished if (op.verb, op.key, op.node, op.at) == request), own)
 
 

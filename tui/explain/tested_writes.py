@@ -72,9 +72,11 @@ def _as_own(scene: Scene, copies: KeyCopies, write: KeyWrite) -> KeyWrite | None
 
 def _request_of(scene: Scene, copies: KeyCopies, write: KeyWrite) -> KeyOperation | None:
     """Return the user's request after which `write` was the first write that its node received."""
-    requests = scene.finished_operations
-    if scene.operation is not None and _is_interrupted(scene, write):
-        requests += (scene.operation,)  # The client might still be waiting for the stopped node.
+    requests = scene.own_requests.finished
+    if scene.own_requests.latest is not None and _is_interrupted(scene, write):
+        requests += (
+            scene.own_requests.latest,
+        )  # The client might still be waiting for the stopped node.
     for own in reversed(requests):
         if own.verb in ("put", "lww") and (own.key, own.node) == (copies.key, write.node):
             later = (

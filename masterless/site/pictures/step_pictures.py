@@ -25,7 +25,7 @@ def cluster_picture(scene: Scene) -> ClusterDiagram:
         return page_diagram(scene)._replace(arrows=())
     read = scene.narration.read if scene.narration is not None else None
     if read is not None:
-        scene = replace(scene, operation=read.operation)
+        scene = replace(scene, own_requests=replace(scene.own_requests, latest=read.operation))
     diagram = _with_lost_hint(with_story_arrows(page_diagram(scene), scene), scene)
     return diagram._replace(arrows=tuple(_arrows_of_step(diagram, scene)))
 

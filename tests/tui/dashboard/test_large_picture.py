@@ -44,7 +44,10 @@ async def perform(user: SimulatedUser, *steps: str | int) -> None:
             node, kind, value = request.groups()
             user.app.state.selection = replace(user.app.state.selection, selected=node)
             await user.press(*f":{kind} {KEY}{value}", "enter", seconds=2)
-            await see(user.pilot, lambda: user.app.displayed_scene().operation.outcome != "pending")
+            await see(
+                user.pilot,
+                lambda: user.app.displayed_scene().own_requests.latest.outcome != "pending",
+            )
             user.app.state.selection = replace(user.app.state.selection, selected=None)
         else:
             await user.inject(step, seconds=0)

@@ -18,7 +18,9 @@ IDLE = replace(FIVE_NODES, answers_per_s=0)
 
 async def send(user: SimulatedUser, request: str) -> None:
     await user.press(*f":{request}", "enter", seconds=2)
-    await see(user.pilot, lambda: user.app.displayed_scene().operation.outcome != "pending")
+    await see(
+        user.pilot, lambda: user.app.displayed_scene().own_requests.latest.outcome != "pending"
+    )
 
 
 async def send_across_split(user: SimulatedUser, first: str, second: str) -> None:

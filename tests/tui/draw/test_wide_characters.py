@@ -21,6 +21,7 @@ from tui.draw.svg import text_runs
 from tui.draw.themes import Theme
 from tui.draw.wrapping import wrap
 from tui.line_editor import TypedLine
+from tui.own_requests import OwnRequests
 
 ACCENTED = "e\N{COMBINING ACUTE ACCENT}"
 
@@ -91,7 +92,12 @@ def test_wide_key_leaves_the_borders_in_place(size: tuple[int, int]) -> None:
         assert scene.inspection is not None
         operation = KeyOperation("put", key, key, NodeId("n1"), at=scene.now, outcome="ok")
         inspection = replace(scene.inspection, key=key)
-        scene = replace(scene, operation=operation, followed_key=key, inspection=inspection)
+        scene = replace(
+            scene,
+            followed_key=key,
+            inspection=inspection,
+            own_requests=OwnRequests(latest=operation),
+        )
         return [[row[-1] for row in paint(each, scene, *size).chars] for each in SCREENS]
 
     for edge in right_edges("日本語" * 30):

@@ -91,7 +91,7 @@ def latest_operation(scene: Scene) -> KeyOperation | None:
     copies = followed_copies(scene)
     operations = (
         each
-        for each in (*reversed(scene.finished_operations), scene.operation)
+        for each in (*reversed(scene.own_requests.finished), scene.own_requests.latest)
         if each is not None and each.key == copies.key and each.at <= scene.now
     )
     own = max(operations, key=lambda each: each.at, default=None)

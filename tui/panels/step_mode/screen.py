@@ -121,7 +121,7 @@ def _paint_last_step_text(
 ) -> RemainingBox:
     """Draw the explanation of the last step at the bottom of `box`, and return the rest of the box."""
     rows = max(1, min(SENTENCE_ROWS_MAX, box.height // 3))
-    stale = [op for op in scene.finished_operations if op.missed and op.step == state.serial]
+    stale = [op for op in scene.own_requests.finished if op.missed and op.step == state.serial]
     text = " ".join((*map(describe_operation, stale), state.sentence))
     lines = wrap(text, max(10, box.width - 4), max_lines=rows, break_on_hyphens=False)
     rest, area = box.split_bottom(max(2, len(lines)) + 2 * titled)

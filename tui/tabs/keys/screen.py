@@ -118,7 +118,7 @@ def _paint_last_operation(frame: Frame, scene: Scene, area: Box, key: str) -> Re
     """Draw the result of the user's last operation, if that operation was on this key and no write has
     followed it. Return the part of the area that is still free.
     """
-    operation = scene.operation
+    operation = scene.own_requests.latest
     if operation is None or operation.key != key or operation.at > scene.now or area.height < 3:
         return area
     if _has_later_write(scene.view.followed, operation):

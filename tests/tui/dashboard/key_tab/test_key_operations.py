@@ -66,11 +66,11 @@ async def test_prompt_writes_through_the_selected_node_and_follows_the_key() -> 
         assert store.requests == [KeyOperation("put", "k 猫", '"q"', NodeId("n2"), at=QUIET)]
         scene = app.displayed_scene()
         assert scene.followed_key == "k 猫"
-        assert scene.operation is not None
-        assert scene.notice == describe_operation(scene.operation)
+        assert scene.own_requests.latest is not None
+        assert scene.notice == describe_operation(scene.own_requests.latest)
         marks = [mark for mark in app.feed.playback.timeline.marks if mark.kind == KEY_MARK]
         assert [(mark.t, mark.label) for mark in marks] == [
-            (QUIET, timeline_label(scene.operation))
+            (QUIET, timeline_label(scene.own_requests.latest))
         ]
 
 
@@ -231,10 +231,12 @@ async def test_write_avoids_the_node_that_the_user_has_just_paused() -> None:
         await user.press("down", "p", seconds=1)
         paused = user.app.state.selection.selected
         await user.press(*":put cart C", "enter", seconds=2)
-        await see(user.pilot, lambda: user.app.displayed_scene().operation.outcome == "ok")
-        assert paused not in user.app.displayed_scene().operation.replicas
+        await see(
+            user.pilot, lambda: user.app.displayed_scene().own_requests.latest.outcome == "ok"
+        )
+        assert paused not in user.app.displayed_scene().own_requests.latest.replicas
         await user.press(*f":put cart D via {paused}", "enter", seconds=0)
-        assert user.app.displayed_scene().operation.node == paused
+        assert user.app.displayed_scene().own_requests.latest.node == paused
 
 
 @pytest.mark.parametrize(("has_token", "has_store"), [(True, True), (True, False), (False, True)])

@@ -34,6 +34,7 @@ from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tests.tui.traced import view as real_view
 from tui.dashboard.key_tab.key_inspector import KeyInspector
 from tui.draw.frame import Frame
+from tui.own_requests import OwnRequests
 from tui.scene import Scene
 from tui.tabs.keys.screen import paint
 
@@ -298,7 +299,7 @@ def test_the_last_operation_disappears_after_a_later_write() -> None:
     def is_shown_after_write(number: int, value: bytes) -> bool:
         cluster.send(ManualRequest(number, KeyRequest("put", key, value.decode(), n1)))
         cluster.advance(SECOND // 5)
-        scene = replace(cluster.scene, operation=operation)
+        scene = replace(cluster.scene, own_requests=OwnRequests(latest=operation))
         return "Your last operation" in "".join(paint(scene, 120, 36).lines())
 
     assert is_shown_after_write(1, b"meow")

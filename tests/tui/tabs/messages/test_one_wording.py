@@ -22,6 +22,7 @@ from cluster.sim.stepping.contents import message_label
 from cluster.values.fault_actions import parse_fault
 from cluster.values.members import NodeId
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
+from tui.own_requests import OwnRequests
 from tui.scene import Scene
 from tui.story_selection import STORY_TARGET
 from tui.tabs.registry import paint_screen
@@ -51,7 +52,13 @@ class Cluster:
 
     def scene(self) -> Scene:
         now, own = self.simulation.world.now, tuple(self.operations)
-        return Scene(self.view, now, followed_key="cart", finished_operations=own, motion=False)
+        return Scene(
+            self.view,
+            now,
+            followed_key="cart",
+            motion=False,
+            own_requests=OwnRequests(finished=own),
+        )
 
 
 def text_of(screen: ScreenName, scene: Scene, width: int = 120, height: int = 36) -> str:
