@@ -14,7 +14,8 @@ from typing import Final, NamedTuple, get_args
 import msgspec
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import OBSERVED_KINDS, ElectionPayload
+from cluster.analysis.incidents.observed.facts import OBSERVED_KINDS
+from cluster.analysis.incidents.observed.masters import ElectionPayload
 from cluster.facts.envelope import Fact, decode_fact
 from cluster.facts.node import (
     FactsLost,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.analysis.incidents.member_views import ActiveFault
+from cluster.analysis.incidents.observed.faults import ActiveFault
 from cluster.observe.details.short_values import shortened
 from cluster.observe.view.model import ClusterView
 from cluster.values.fault_amounts import describe_amount

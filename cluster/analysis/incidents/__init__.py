@@ -1,5 +1,7 @@
 """Tracking of incidents: each failure of a member, and the stages of the cluster's recovery.
 
+`observed` reconstructs the state of the nodes from facts, and `log` derives the incidents from it.
+
 Invariants
 ----------
 

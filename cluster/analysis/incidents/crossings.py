@@ -11,8 +11,9 @@ from collections.abc import Mapping
 from functools import cached_property, lru_cache
 from typing import NamedTuple
 
-from cluster.analysis.incidents.member_views import ObservedCluster, ObservedNode, PeerStatus
 from cluster.analysis.incidents.model import SplitSides
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
+from cluster.analysis.incidents.observed.node import ObservedNode, PeerStatus
 from cluster.config import TimeUs
 from cluster.values.members import ALIVE, DEAD, MemberState, NodeId
 

@@ -6,8 +6,8 @@ discards those that turn out to be `false_reports`.
 
 To use a new kind of fact in incidents:
 
-1. In `member_views`, add it to `NodeFactPayload` or `ObservedPayload`, and apply it to the
-   `ObservedCluster` in `apply_fact_to_cluster`.
+1. In the package `observed`, add it to `NodeFactPayload` or `ObservedPayload`, and apply it to the
+   `ObservedCluster` in `apply_node_fact` or `apply_fact_to_cluster`.
 
 2. In `scope.affected_incidents`, specify which incidents it can affect. By default, a fact affects
    all incidents, which is correct but slow for frequent facts.
@@ -30,20 +30,19 @@ from cluster.analysis.incidents.false_reports import (
     members_with_open_incident,
     without_false_positives,
 )
-from cluster.analysis.incidents.member_views import (
-    OBSERVED_KINDS,
-    ElectionPayload,
-    ObservedCluster,
-    ObservedNode,
-    ObservedPayload,
-    apply_election_fact,
-    apply_fact_to_cluster,
-)
 from cluster.analysis.incidents.model import (
     Incident,
     StageName,
     open_network_incident,
 )
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
+from cluster.analysis.incidents.observed.facts import (
+    OBSERVED_KINDS,
+    ObservedPayload,
+    apply_fact_to_cluster,
+)
+from cluster.analysis.incidents.observed.masters import ElectionPayload, apply_election_fact
+from cluster.analysis.incidents.observed.node import ObservedNode
 from cluster.analysis.incidents.opening import open_incidents
 from cluster.analysis.incidents.scope import affected_incidents, has_progressed
 from cluster.analysis.incidents.split_stages import with_merge_conflict

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import (
     Incident,
     Milestone,
     MilestoneName,
 )
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
 from cluster.config import TimeUs
 from cluster.facts.envelope import Fact, FactId
 from cluster.facts.node import (

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
 
 
 def with_poll_evidence(incident: Incident, cluster: ObservedCluster) -> Incident:

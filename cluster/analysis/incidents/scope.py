@@ -11,13 +11,11 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import (
-    ObservedCluster,
-    ObservedNode,
-)
 from cluster.analysis.incidents.model import (
     Incident,
 )
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
+from cluster.analysis.incidents.observed.node import ObservedNode
 from cluster.analysis.incidents.update import UNNOTICED_US, clear_wait_reason
 from cluster.facts.envelope import Fact
 from cluster.facts.node import (

@@ -25,13 +25,15 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from cluster.analysis.incidents.member_views import ActiveFault, ObservedCluster, ObservedNode
 from cluster.analysis.incidents.model import (
     Incident,
     SplitSides,
     open_network_incident,
     unhealed_split_incident,
 )
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
+from cluster.analysis.incidents.observed.faults import ActiveFault
+from cluster.analysis.incidents.observed.node import ObservedNode
 from cluster.config import TimeUs
 from cluster.values.members import DEAD, MemberState, NodeId, natural_sort_key
 

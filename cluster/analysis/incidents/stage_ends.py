@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 
-from cluster.analysis.incidents.member_views import RECENT_US, ObservedCluster
 from cluster.analysis.incidents.model import StageName
+from cluster.analysis.incidents.observed.cluster import RECENT_US, ObservedCluster
 from cluster.analysis.incidents.progress import Progress
 from cluster.analysis.incidents.update import IncidentUpdate, Wait
 from cluster.analysis.incidents.wait_text import format_names

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 

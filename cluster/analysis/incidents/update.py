@@ -7,7 +7,6 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import (
     Incident,
     IncidentStage,
@@ -15,6 +14,7 @@ from cluster.analysis.incidents.model import (
     StageName,
     WaitCode,
 )
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
 from cluster.analysis.incidents.wait_text import format_names_with_verb, format_transfer_count
 from cluster.config import TimeUs
 from cluster.facts.envelope import Fact, FactId

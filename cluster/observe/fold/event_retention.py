@@ -12,8 +12,8 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from cluster.analysis.incidents.member_views import ActiveFault
 from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.observed.faults import ActiveFault
 from cluster.observe.view.model import EVENTS_MAX, EventLine
 
 _ALIKE_MAX: Final = 32

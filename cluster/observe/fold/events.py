@@ -14,8 +14,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import ActiveFault
 from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.observed.faults import ActiveFault
 from cluster.facts.envelope import Fact
 from cluster.facts.node import (
     CopiesDropped,

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
-from cluster.analysis.incidents.member_views import changed_names
+from cluster.analysis.incidents.observed.status_index import changed_names
 from cluster.observe.state.nodes.agreement import RECENT_US, is_live, summarize_opinions
 from cluster.observe.view.model import Belief, NodeView
 from cluster.values.members import MemberState, NodeId

@@ -12,8 +12,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.log import IncidentLog
-from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import Incident, StageName
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
 from cluster.observe.state.access import NO_PARTITIONS
 from cluster.observe.state.assessment import Assessment
 from cluster.protocol.store.access import Partitions

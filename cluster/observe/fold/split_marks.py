@@ -6,7 +6,7 @@ marks the first of these reports at once, and renames the mark when the rules ad
 
 from __future__ import annotations
 
-from cluster.analysis.incidents.member_views import ObservedCluster
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
 from cluster.analysis.incidents.sides import groups_after_cuts
 from cluster.facts.envelope import Fact
 from cluster.facts.node import FaultHealed, FaultInjected

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from cluster.analysis.incidents.member_views import ObservedCluster
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
 from cluster.config import SECOND
 from cluster.facts.envelope import Fact
 from cluster.facts.node import PulseReported

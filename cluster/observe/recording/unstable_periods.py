@@ -10,8 +10,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
 from cluster.config import SECOND
 from cluster.facts.envelope import Fact
 from cluster.observe.health.problems.nodes.instability import instability_text

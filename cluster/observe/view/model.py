@@ -209,7 +209,7 @@ class Belief(Struct, frozen=True, gc=False):
     """One node's current record of another member's state.
 
     There is no record for a member that an operator has told the cluster to forget. Recovery stages
-    are derived from `cluster.analysis.incidents.member_views.PeerStatus`, not from this class.
+    are derived from `cluster.analysis.incidents.observed.node.PeerStatus`, not from this class.
     """
 
     state: MemberState

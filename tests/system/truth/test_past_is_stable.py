@@ -7,7 +7,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import affected_member
+from cluster.analysis.incidents.observed.opinions import affected_member
 from cluster.config import PROFILES, SECOND
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MemberChanged, SnapshotTaken

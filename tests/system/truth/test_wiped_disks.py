@@ -7,7 +7,7 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import OBSERVED_KINDS
+from cluster.analysis.incidents.observed.facts import OBSERVED_KINDS
 from cluster.config import MS
 from cluster.facts.envelope import Fact
 from cluster.observe.fold.fold import fold

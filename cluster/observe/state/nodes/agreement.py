@@ -18,12 +18,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.log import IncidentLog
-from cluster.analysis.incidents.member_views import (
-    RECENT_US,
-    ObservedCluster,
-    ObservedNode,
-    PeerStatus,
-)
+from cluster.analysis.incidents.observed.cluster import RECENT_US, ObservedCluster
+from cluster.analysis.incidents.observed.node import ObservedNode, PeerStatus
 from cluster.analysis.incidents.sides import (
     HEAL_GRACE_US,
     NO_SPLIT,

@@ -8,7 +8,7 @@ from __future__ import annotations
 from statistics import median
 from typing import Final, Literal
 
-from cluster.analysis.incidents.member_views import CATCH_UP_US
+from cluster.analysis.incidents.observed.node import CATCH_UP_US
 from cluster.config import MS, SECOND
 from cluster.observe.state.data.coverage import has_left, refuses_writes
 from cluster.observe.state.nodes.agreement import MemberViews, member_agreement

@@ -19,8 +19,8 @@ from functools import lru_cache
 from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
-from cluster.analysis.incidents.member_views import RECENT_US, ObservedCluster
 from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.observed.cluster import RECENT_US, ObservedCluster
 from cluster.analysis.incidents.sides import SILENCE_US
 from cluster.config import MS, SECOND
 from cluster.observe.state.data.coverage import has_left

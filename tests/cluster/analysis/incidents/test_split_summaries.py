@@ -10,7 +10,8 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.crossings import current_crossings
 from cluster.analysis.incidents.log import LOGGED_KINDS, IncidentLog, update_incident_log
-from cluster.analysis.incidents.member_views import ObservedCluster, ObservedNode, PeerStatus
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
+from cluster.analysis.incidents.observed.node import ObservedNode, PeerStatus
 from cluster.analysis.incidents.sides import find_split
 from cluster.config import SECOND
 from cluster.facts.node import FaultHealed, FaultInjected

@@ -15,7 +15,7 @@ from typing import Final, Literal
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import RECENT_US
+from cluster.analysis.incidents.observed.cluster import RECENT_US
 from cluster.config import SECOND
 from cluster.facts.envelope import Fact
 from cluster.observe.health.findings import health_findings

@@ -9,8 +9,8 @@ from cluster.analysis.incidents.log import (
     IncidentLog,
     update_incident_log,
 )
-from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.observed.cluster import ObservedCluster
 from cluster.analysis.incidents.scope import EVERY_INCIDENT, AffectedIncidents
 from cluster.facts.envelope import Fact
 from cluster.observe.fold.fold import fold
