@@ -273,7 +273,7 @@ ADD = (
     "masterless.mix.command:add_mix_command",
     "masterless.cli.commands.compare:add_compare_command",
     "masterless.cli.commands.compare:add_pair_command",
-    "masterless.cli.commands.talk:add_overlay_command",
+    "masterless.cli.commands.overlay:add_overlay_command",
     "masterless.site.cli:add_site_command",
     "masterless.maelstrom.cli:add_maelstrom_command",
     "masterless.cli.commands.guide:add_help_commands",

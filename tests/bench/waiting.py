@@ -25,7 +25,7 @@ from statistics import median
 from time import monotonic
 from typing import NamedTuple
 
-from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from talk.deck.model import diagrams_of
 from talk.deck.parser import open_deck
 from talk.stage.performance import has_python_cluster

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.experiments.pairs.model import PAIRS
-from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from masterless.cli.commands.talk_files import saved_experiment_results
 from talk.check import DeckReport, SlideReport, check_deck
 from talk.deck.model import Deck, Slide, slide_actions

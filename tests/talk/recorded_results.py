@@ -18,7 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.experiments.pairs.model import PAIRS
-from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from talk.check import DeckReport, check_deck
 from talk.deck.model import Diagram
 from talk.deck.parser import open_deck

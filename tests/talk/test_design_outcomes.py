@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.observe.view.model import ClusterView
-from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from talk.check import check_deck
 from talk.deck.model import diagrams_of
 from talk.deck.parser import open_deck

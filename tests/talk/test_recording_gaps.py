@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import masterless
-from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from masterless.cli.commands.talk_files import record_rehearsal
 from talk.deck.model import line_text
 from talk.deck.parser import open_deck

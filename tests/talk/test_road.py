@@ -14,7 +14,7 @@ import pytest
 
 from cluster.experiments.overlay.simulation import PEERS, record_broadcast_traces
 from cluster.experiments.pairs.model import PAIRS
-from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from masterless.cli.commands.talk_files import lint_warnings
 from talk.check import DeckReport, check_deck, experiments_with_claims
 from talk.deck.advice import code_labels

@@ -13,7 +13,8 @@ from textual.events import Key
 
 from cluster.config import MS, SECOND
 from cluster.observe.view.model import ClusterView
-from masterless.cli.commands.talk import TITLE_KEY_HINT, bundled_outline
+from masterless.cli.commands.talk_deck import bundled_outline
+from masterless.cli.commands.talk_present import TITLE_KEY_HINT
 from talk.deck.model import Act, Sleep, Slide, Wait, is_in_main_sequence, slide_actions
 from talk.deck.notes import passage_after, step_count
 from talk.stage.app import StageApp, StageOptions

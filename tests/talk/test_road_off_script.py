@@ -12,7 +12,7 @@ from textual.events import Key
 from cluster.config import MS
 from cluster.observe.view.names import TAB_DIGITS
 from cluster.values.members import NodeId
-from masterless.cli.commands.talk import BUNDLED_DECK, bundled_outline
+from masterless.cli.commands.talk_deck import BUNDLED_DECK, bundled_outline
 from talk.deck.model import Slide, is_in_main_sequence
 from talk.stage.app import StageApp, StageOptions
 from talk.stage.backends.backend import TalkBackend

@@ -20,7 +20,7 @@ from typing import NamedTuple
 import pytest
 
 from masterless import Simulation
-from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from masterless.cli.commands.talk_project import PROJECT, project_files
 from talk.check import check_deck
 from talk.deck.model import Slide, line_text

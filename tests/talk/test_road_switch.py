@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.config import MS
-from masterless.cli.commands.talk import bundled_outline
+from masterless.cli.commands.talk_deck import bundled_outline
 from talk.deck.model import is_in_main_sequence
 from talk.deck.notes import step_count
 from talk.stage.backends.recorded import open_recording

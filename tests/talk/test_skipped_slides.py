@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from masterless.cli.commands.talk import _first_slide_index
+from masterless.cli.commands.talk_deck import first_slide_index
 from masterless.cli.commands.talk_export import page
 from talk.deck.model import Deck
 from talk.outline import TalkOutline
@@ -40,7 +40,7 @@ def four_parts() -> Deck:
 def test_only_its_own_number_opens_a_skipped_slide(
     stage: int | None, slide: int | None, number: int
 ) -> None:
-    assert _first_slide_index(four_parts(), Namespace(stage=stage, slide=slide)) + 1 == number
+    assert first_slide_index(four_parts(), Namespace(stage=stage, slide=slide)) + 1 == number
 
 
 def test_outline_starts_each_part_at_a_presented_slide() -> None:

@@ -19,7 +19,7 @@ from textual.events import Key
 from textual.keys import _character_to_key
 
 from cluster.config import MS, SECOND
-from masterless.cli.commands.talk import BUNDLED_DECK, bundled_outline
+from masterless.cli.commands.talk_deck import BUNDLED_DECK, bundled_outline
 from talk.deck.model import is_in_main_sequence
 from talk.stage.app import StageApp, StageOptions
 from talk.stage.backends.pair_worker import ExperimentWorkers

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import masterless
-from masterless.cli.commands.talk import bundled_outline
+from masterless.cli.commands.talk_deck import bundled_outline
 from talk.deck.model import Say
 from talk.stage.backends.rehearsal_format import slide_names
 from talk.transcript import (

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 import masterless
-from masterless.cli.commands.talk import BUNDLED_DECK, bundled_outline
+from masterless.cli.commands.talk_deck import BUNDLED_DECK, bundled_outline
 from masterless.cli.commands.talk_export import ScreenshotCollector, page
 from talk.check import DeckReport, check_deck
 from talk.deck.model import Say, is_in_main_sequence

@@ -12,7 +12,8 @@ from cluster.observe.view.names import Activity
 from cluster.runtime.process import run
 from cluster.util.errors import ExitStatus
 from masterless.cli.commands.learn import SEED, create_menu
-from masterless.cli.commands.talk import bundled_outline, present_part
+from masterless.cli.commands.talk_deck import bundled_outline
+from masterless.cli.commands.talk_present import present_part
 from tui.draw.themes import AppearanceOptions
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from talk.deck.model import Block, DeckError
 from talk.deck.parser import find_deck_errors, open_deck
 from tests.talk.deck.writing import fenced, mistake, read

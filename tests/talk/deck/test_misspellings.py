@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from masterless.cli.commands.talk import bundled_outline
+from masterless.cli.commands.talk_deck import bundled_outline
 from masterless.cli.commands.talk_files import lint_deck_file
 from talk.deck.misspellings import find_misspellings
 

@@ -8,7 +8,7 @@ from functools import cache
 from pathlib import Path
 
 from cluster.experiments.pairs.model import PAIRS
-from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from masterless.cli.commands.talk_export import capture_slide_scene
 from talk.check import check_deck
 from talk.deck.model import Deck

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from talk.deck.model import is_in_main_sequence, slide_actions
 from talk.pictures.schematics.final_design import SMALL_SIDE
 from talk.stage.painting import SlideScene, paint_slide

@@ -15,7 +15,8 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import NodeStopped
 from cluster.observe.stories.sequence import sequence_diagram_of
 from cluster.observe.stories.story import operation_kind
-from masterless.cli.commands.talk import BUNDLED_DECK, TITLE_KEY_HINT
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
+from masterless.cli.commands.talk_present import TITLE_KEY_HINT
 from talk.deck.parser import open_deck
 from talk.stage.app import CALM_S, StageApp, StageOptions
 from talk.stage.backends.recorded import open_recording

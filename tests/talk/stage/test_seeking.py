@@ -12,7 +12,7 @@ from textual.events import Key
 
 from cluster.config import SECOND
 from cluster.observe.recording.reader import Recording
-from masterless.cli.commands.talk import BUNDLED_DECK, bundled_outline
+from masterless.cli.commands.talk_deck import BUNDLED_DECK, bundled_outline
 from talk.check import check_deck
 from talk.deck.model import Act, Deck, Wait
 from talk.stage.app import StageApp, StageOptions

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import masterless
-from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from masterless.cli.commands.talk_project import PROJECT, project_files
 from talk.deck.model import Say
 from talk.deck.parser import open_deck

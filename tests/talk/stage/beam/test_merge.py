@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from masterless.cli.commands.talk import BUNDLED_DECK
+from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from talk.stage.beam.cluster import RECORDED, RECORDED_FINAL
 from talk.stage.beam.slides import BeamSlideController
 from talk.stage.painting import paint_slide
