@@ -13,7 +13,8 @@ import pytest
 
 from cluster.facts.envelope import Fact
 from cluster.facts.observer import WritesAudited
-from cluster.lab.beam.cluster import BeamLab, is_elixir_installed
+from cluster.lab import fault_operations
+from cluster.lab.beam.cluster import is_elixir_installed
 from cluster.lab.beam.driver import Driver
 from cluster.lab.beam.options import BeamOptions
 from cluster.lab.beam.workload import monitor, trial
@@ -117,7 +118,7 @@ async def one_node(project: Path, file: WorkloadFile | None = None) -> AsyncGene
 def _no_writes_during_leave(monkeypatch: pytest.MonkeyPatch) -> None:
     """Finish all writes before a node leaves, because one in flight can leave a file but no reply."""
     workloads = []
-    start, leave = Workload.start, BeamLab._leave
+    start, leave = Workload.start, fault_operations._leave
 
     async def start_and_remember(workload):
         workloads.append(workload)
@@ -130,7 +131,7 @@ def _no_writes_during_leave(monkeypatch: pytest.MonkeyPatch) -> None:
         return result
 
     monkeypatch.setattr(Workload, "start", start_and_remember)
-    monkeypatch.setattr(BeamLab, "_leave", leave_without_writes)
+    monkeypatch.setattr(fault_operations, "_leave", leave_without_writes)
 
 
 @pytest.mark.usefixtures("_no_writes_during_leave")
