@@ -91,6 +91,7 @@ if TYPE_CHECKING:
     from masterless.api.status import Status
     from masterless.cli.parser import Parser
     from masterless.cli.text.status_report import PredictionStatus
+    from talk.stage.beam.processes import BeamAdapter
 
     __version__ = VERSION
 
@@ -401,6 +402,16 @@ def _load_teaching() -> object:
     return import_module("masterless.cli.commands.teaching")
 
 
+def load_beam_adapter() -> BeamAdapter:
+    """Return the Erlang adapter for slides with real BEAM nodes. The talk and its command are in
+    lower layers than the adapter.
+    """
+    from masterless.mix.source import BeamSource, MessageTap
+    from talk.stage.beam.processes import BeamAdapter
+
+    return BeamAdapter(create_decoder=MessageTap, create_source=BeamSource)
+
+
 def parser(called: list[str], prog: str) -> Parser:
     """Build the argument parser, importing only the command modules that the arguments in `called`
     need.
@@ -416,7 +427,7 @@ def parser(called: list[str], prog: str) -> Parser:
         description=DESCRIPTION + TEST_DESCRIPTION if prog.endswith("demo.sh") else DESCRIPTION,
         formatter_class=OverviewFormatter,
     )
-    top.set_defaults(prog=prog, load_teaching=_load_teaching)
+    top.set_defaults(prog=prog, load_teaching=_load_teaching, load_beam_adapter=load_beam_adapter)
     version = f"masterless {VERSION}"
     top.add_argument(
         "-V", "--version", action="version", version=version, help="Print the version and exit"

@@ -23,6 +23,7 @@ from talk.pacing import NO_PAUSES, Pace
 from talk.picture_check import MissingPicture, capture_slide_scene, describe_missing_picture
 from talk.pictures.beam import BeamStatus
 from talk.stage.backends.backend import TalkBackend
+from talk.stage.beam.processes import BeamAdapterLoader
 from talk.stage.beam.slides import shows_detection_times
 from talk.stage.claims import ClaimResult
 from talk.stage.director import CueProgress
@@ -128,14 +129,16 @@ async def check_deck(
     listeners: Sequence[TalkListener] = (),
     pace: Pace = NO_PAUSES,
     requires_pictures: bool = False,
+    load_beam_adapter: BeamAdapterLoader | None = None,
 ) -> DeckReport:
     """Run the deck and return a report of its claims and cues.
 
     `on_slide` is called with each slide's report when the slide ends. `on_step` is called at each
     step of a slide, once the step is fully displayed. If `only_slide_index` is given, only the slide at that
     index runs. With `requires_pictures`, a step that ends without its picture fails the check.
+    Real BEAM nodes need `load_beam_adapter`, and a backend with real nodes.
     """
-    performance = RunningTalk(deck, backend, unattended=True)
+    performance = RunningTalk(deck, backend, unattended=True, load_beam_adapter=load_beam_adapter)
     performance.listeners += listeners
     reports: list[SlideReport] = []
     indexes = [

@@ -12,7 +12,7 @@ from talk.deck.parser import open_deck
 from talk.pictures.outcomes import Outcome, parse_outcomes
 from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.beam.cluster import RECORDED_FINAL, BeamRecording
-from talk.stage.beam.recorder import SPLIT_SIDES
+from tests.talk.record_beam_nodes import SPLIT_SIDES
 from tests.talk.small_decks import read
 
 ARCHITECTURES = ("failover", "majority")

@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 import pytest
 
-from masterless import Simulation
+from masterless import Simulation, load_beam_adapter
 from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from masterless.cli.commands.talk_project import PROJECT, project_files
 from talk.check import check_deck
@@ -112,7 +112,13 @@ async def failed_measures(title: str) -> set[str]:
     deck, backend = deck_at(Path(BUNDLED_DECK)), LiveBackend(1)
     index = slide_titled(title).number - 1
     try:
-        report = await check_deck(deck, backend, lambda _slide: None, only_slide_index=index)
+        report = await check_deck(
+            deck,
+            backend,
+            lambda _slide: None,
+            only_slide_index=index,
+            load_beam_adapter=load_beam_adapter,
+        )
     finally:
         await backend.stop()
     (slide,) = report.slides

@@ -60,7 +60,7 @@ async def test_beam_nodes_start_ahead_of_presented_slides_only(
     for deck, starts in ((deck_of("", SKIP + demo), False), (deck_of("", SKIP, SKIP, demo), True)):
         start = Mock()
         monkeypatch.setattr("talk.stage.beam.cluster.BeamCluster.start_in_background", start)
-        controller = BeamSlideController(deck, use_real_nodes=False, real_time=False)
+        controller = BeamSlideController(deck, load_adapter=None, real_time=False)
         controller.enter_slide(0)
         controller.cluster = controller.cluster_of(len(deck.slides) - 1)
         await controller.wait_until_prepared()

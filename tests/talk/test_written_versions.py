@@ -163,7 +163,7 @@ def test_caption_replaces_only_the_claims_that_held(steps: str, states_result: b
 
 async def test_busy_machine_adds_nothing_to_a_recorded_delay(monkeypatch) -> None:
     async def replay_kill(*, real_time: bool) -> float:
-        cluster = BeamCluster(use_real_nodes=False, real_time=real_time)
+        cluster = BeamCluster(load_adapter=None, real_time=real_time)
         await cluster.run_command(("link",))
         await cluster.run_command(("kill", "n3"))
         await cluster.wait_for_failure_detection()

@@ -87,10 +87,13 @@ def run_learn_command(args: argparse.Namespace) -> ExitStatus:
     from cluster.lab.options import DemoOptions
     from masterless.cli.launcher import DemoLauncher
 
+    teaching = args.load_teaching().TalkAndTutorial(
+        args.load_beam_adapter, lessons, chosen, simulated=args.sim
+    )
     launcher = DemoLauncher(
         options=DemoOptions(seed=SEED),
         appearance=appearance_from_args(args),
-        teaching=args.load_teaching().TalkAndTutorial(lessons, chosen, simulated=args.sim),
+        teaching=teaching,
     )
     return launcher.run(Activity.TUTORIAL)
 

@@ -207,11 +207,13 @@ def _run_demo(
         server = new_fork_server(inherit_modules=True) if is_ansi_terminal() else None
         from masterless.cli.launcher import DemoLauncher
 
-        can_teach = page is None and not (args.lasting or script) and "load_teaching" in args
+        teaching = None
+        if page is None and not (args.lasting or script) and "load_teaching" in args:
+            teaching = args.load_teaching().TalkAndTutorial(args.load_beam_adapter)
         launcher = DemoLauncher(
             options=options,
             appearance=appearance_from_args(args),
-            teaching=args.load_teaching().TalkAndTutorial() if can_teach else None,
+            teaching=teaching,
             profile=args.profile,
             duration_s=None if script else args.lasting,
             script=script,

@@ -85,6 +85,7 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> tuple[DeckRep
                     margin_us=0 if rehearsal is None else RECORDING_MARGIN_US,
                 ),
                 requires_pictures=is_bundled(deck),
+                load_beam_adapter=args.load_beam_adapter,
             )
             await export.wait_for_animations()
         finally:

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from talk.outline import TalkOutline
     from talk.stage.backends.backend import TalkBackend
     from talk.stage.backends.pair_worker import ExperimentWorkers
+    from talk.stage.beam.processes import BeamAdapterLoader
     from tui.draw.themes import AppearanceOptions
 
 SIZE: Final = (120, 36)
@@ -52,7 +53,8 @@ async def present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
         return cli_files.print_slides(deck, start, is_bundled=is_bundled(deck))
     if not has_terminal and (args.serve is None or args.notes is None):
         raise CommandError(NO_TERMINAL_MESSAGE, EXIT_USAGE)
-    performance = RunningTalk(deck, _stage_backend(deck, args))
+    backend = _stage_backend(deck, args)
+    performance = RunningTalk(deck, backend, load_beam_adapter=args.load_beam_adapter)
     cli_files.attach_fallback_recording(deck, performance)
     gap_notice = cli_files.show_recording_gaps(performance)
     if gap_notice or args.shipped:
@@ -99,7 +101,7 @@ async def present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
 
 
 async def present_part(
-    outline: TalkOutline, appearance: AppearanceOptions
+    outline: TalkOutline, appearance: AppearanceOptions, load_beam_adapter: BeamAdapterLoader
 ) -> Activity | ExitStatus:
     """Present the talk from the highlighted part. Return `Activity.DEMO` if the user leaves it, and
     the exit status if Ctrl-C, a signal or a closed terminal ends it.
@@ -111,7 +113,7 @@ async def present_part(
 
     deck = outline.deck
     backend = _live_backend(DEFAULT_SEED, _workers_with_saved_results(deck, DEFAULT_SEED))
-    performance = RunningTalk(deck, backend)
+    performance = RunningTalk(deck, backend, load_beam_adapter=load_beam_adapter)
     cli_files.attach_fallback_recording(deck, performance)
     key_hint = cli_files.show_recording_gaps(performance) or DEMO_KEY_HINT
     start = outline.part.first_slide_index

@@ -19,6 +19,7 @@ from tui.draw.themes import AppearanceOptions
 if TYPE_CHECKING:
     from talk.learn.lesson import Lesson
     from talk.learn.menu import LessonMenu
+    from talk.stage.beam.processes import BeamAdapterLoader
 
 
 class TalkAndTutorial:
@@ -26,12 +27,14 @@ class TalkAndTutorial:
 
     def __init__(
         self,
+        load_beam_adapter: BeamAdapterLoader,
         lessons: tuple[Lesson, ...] = (),
         first_lesson: Lesson | None = None,
         *,
         simulated: bool = False,
     ) -> None:
         self.talk_outline = cache(bundled_outline)
+        self._load_beam_adapter = load_beam_adapter
         self._menu = cache(partial(create_menu, lessons))
         self._first_lesson = first_lesson
         self._simulated = simulated
@@ -42,7 +45,7 @@ class TalkAndTutorial:
         return self._menu()
 
     def run_talk(self, appearance: AppearanceOptions) -> Activity | ExitStatus:
-        return run(present_part(self.talk_outline(), appearance))
+        return run(present_part(self.talk_outline(), appearance, self._load_beam_adapter))
 
     def run_tutorial(self, appearance: AppearanceOptions) -> Activity | ExitStatus:
         from talk.learn.live import run_lessons

@@ -31,7 +31,7 @@ def _unrecorded_beam_actions(deck: Deck) -> list[tuple[Slide, Act]]:
     """Return the BEAM actions that the bundled runs lack. A rehearsal doesn't record those."""
     if not deck.fallback:
         return []
-    controller = BeamSlideController(deck, use_real_nodes=False, real_time=False)
+    controller = BeamSlideController(deck, load_adapter=None, real_time=False)
     missing: list[tuple[Slide, Act]] = []
     for index, slide in enumerate(deck.slides):
         actions = [action for action in slide_actions(slide) if action.verb == BEAM]

@@ -18,7 +18,5 @@ def test_no_module_imports_the_package_of_another_system() -> None:
         importers = {
             i for module in modules for i in graph.find_modules_that_directly_import(module)
         }
-        # `masterless.mix.source` polls the Erlang nodes that the `mix` command starts.
-        # `talk.stage.beam.processes` decodes the messages of a slide's BEAM nodes.
-        launchers = {"masterless.mix.source", "talk.stage.beam.processes"}
-        assert importers <= modules | launchers
+        # `masterless.mix.source` polls the Erlang nodes that `mix` or a slide starts.
+        assert importers <= modules | {"masterless.mix.source"}

@@ -95,7 +95,6 @@ SHARED_WITH_THE_TERMINAL = {
     "cluster/lab/fork_server.py",
     "masterless/__init__.py",
     "masterless/cli/commands/learn.py",
-    "talk/stage/beam/processes.py",
     "tui/app.py",
     "masterless/cli/argument_types.py",
     "masterless/cli/options.py",

@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 
 from cluster.config import MS, SECOND
+from masterless import load_beam_adapter
 from talk.deck.model import Deck
 from talk.deck.parser import read_deck
 from talk.presenter.follower import TalkTimingTracker
@@ -126,7 +127,9 @@ class PresentedTalk:
 
     def __init__(self, pace: TalkTimings = UNKNOWN, deck: Deck | None = None) -> None:
         self.backend = SimulatedBackend(7)
-        self.performance = RunningTalk(deck or small(), self.backend)
+        self.performance = RunningTalk(
+            deck or small(), self.backend, load_beam_adapter=load_beam_adapter
+        )
         self.hand = Hand(self.performance)
         self.pace = pace
         self.programme = build_deck_outline(self.performance.deck, pace)

@@ -12,6 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.lab.beam.cluster import StartError
+from masterless import load_beam_adapter
 from talk.presenter.terminal.layout import paint_presenter_view
 from talk.presenter.terminal.panels import TerminalState
 from talk.rehearsal import RehearsalRecorder
@@ -38,7 +39,9 @@ SLIDES = {
 class WorkingNodes:
     """A replacement for `BeamNodes` that starts, and confirms every command."""
 
-    def __init__(self, on_output: Callable[[str], None], **_options: bool) -> None:
+    def __init__(
+        self, on_output: Callable[[str], None], _adapter: object, **_options: bool
+    ) -> None:
         self._on_output = on_output
 
     async def start(self) -> None:
@@ -184,7 +187,7 @@ async def test_reason_has_the_output_or_the_exit_status_of_elixir(
         (tmp_path / program).write_text(script)
         (tmp_path / program).chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
-    cluster = BeamCluster(real_time=False)
+    cluster = BeamCluster(load_adapter=load_beam_adapter, real_time=False)
     await cluster.run_command(("begin",))
     await cluster.stop()
     assert printed in cluster.replay_reason

@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 from textual.events import Key
 
 from cluster.config import MS
+from masterless import load_beam_adapter
 from talk.stage.app import StageApp, StageOptions
 from talk.stage.backends.simulated import SimulatedBackend
 from talk.stage.performance import RunningTalk
@@ -20,7 +21,9 @@ KEY_NAMES = {":": "colon", "?": "question_mark", "/": "slash", " ": "space"}
 class Stage:
     def __init__(self, deck: str, options: StageOptions) -> None:
         self.now_s = 1000.0
-        self.talk = RunningTalk(read(deck), SimulatedBackend(1))
+        self.talk = RunningTalk(
+            read(deck), SimulatedBackend(1), load_beam_adapter=load_beam_adapter
+        )
         self.app = StageApp(self.talk, options, {}, lambda: self.now_s)
 
     async def press(self, *keys: str) -> None:

@@ -11,7 +11,7 @@ from tui.scene import Scene
 
 
 async def conflict_after(*commands: str) -> NameConflict:
-    cluster = BeamCluster(use_real_nodes=False, real_time=False)
+    cluster = BeamCluster(load_adapter=None, real_time=False)
     for command in commands:
         await cluster.run_command((command,))
     cluster.take_new_facts()

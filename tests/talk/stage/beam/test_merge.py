@@ -32,7 +32,7 @@ def test_problem_precedes_the_code_and_the_heal_keeps_all_answers(size: tuple[in
 
 async def test_nodes_never_run_during_the_timed_claims_of_another_slide() -> None:
     deck = deck_at(Path(BUNDLED_DECK))
-    controller = BeamSlideController(deck, use_real_nodes=False, real_time=False)
+    controller = BeamSlideController(deck, load_adapter=None, real_time=False)
     running: list[int] = []
     for number in (14, 15, 16, 15, 16, 17, 18):
         controller.enter_slide(number - 1)

@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from cluster.observe.health.problems.rooms import check_rooms
+from masterless import load_beam_adapter
 from talk.stage.beam.cluster import BeamCluster
 from talk.stage.beam.processes import is_elixir_installed
 
@@ -42,7 +43,7 @@ def alive(pid: int) -> bool:
 
 
 async def test_beam_nodes_execute_commands() -> None:
-    cluster = BeamCluster()
+    cluster = BeamCluster(load_adapter=load_beam_adapter)
     try:
         await cluster.run_command(("crash", "room-11"))
         cluster.take_new_facts()
@@ -69,7 +70,7 @@ async def test_beam_nodes_execute_commands() -> None:
 
 
 async def test_duplicate_room_merges_after_a_netsplit() -> None:
-    cluster = BeamCluster(final=True)
+    cluster = BeamCluster(load_adapter=load_beam_adapter, final=True)
     try:
         for command in ("diverge", "merge"):
             await cluster.run_command((command,))
@@ -88,7 +89,7 @@ def acknowledged(cluster: BeamCluster) -> int:
 
 
 async def test_audit_finds_every_answer_after_a_kill_and_during_a_netsplit() -> None:
-    cluster = BeamCluster(final=True, decodes_messages=False)
+    cluster = BeamCluster(load_adapter=load_beam_adapter, final=True, decodes_messages=False)
     try:
         for command in ("final", "kill n3", "split n1,n2"):
             await cluster.run_command(tuple(command.split()))
@@ -110,10 +111,11 @@ async def test_audit_finds_every_answer_after_a_kill_and_during_a_netsplit() -> 
 
 PLAYER = """
 import asyncio
+from masterless import load_beam_adapter
 from talk.stage.beam.cluster import BeamCluster
 
 async def main():
-    cluster = BeamCluster()
+    cluster = BeamCluster(load_adapter=load_beam_adapter)
     await cluster.run_command(("pause", "n2"))
     pids = [node.process.pid for node in cluster._nodes._lab.nodes.all()]
     print(cluster._nodes._process.pid, *pids, flush=True)

@@ -13,6 +13,7 @@ from cluster.observe.fold.fold import fold
 from cluster.observe.health.problems.rooms import check_rooms
 from cluster.observe.view.model import ClusterView
 from cluster.values.members import MemberState, NodeId
+from masterless import load_beam_adapter
 from talk.check import check_deck
 from talk.deck.parser import read_deck
 from talk.stage.backends.simulated import SimulatedBackend
@@ -153,7 +154,7 @@ async def test_pause_timer_does_not_wait_for_the_nodes_of_the_previous_slide() -
     slides += ("text", slides[1])
     text = "\n<!-- end_slide -->\n".join(f"A slide\n===\n{body}" for body in slides)
     deck = read_deck(text, "deck.md", measures=MEASURES)
-    beam = BeamSlideController(deck, use_real_nodes=False, real_time=False)
+    beam = BeamSlideController(deck, load_adapter=None, real_time=False)
     beam.enter_slide(0)
     await beam.run_command(("defaults",))
     for _ in range(20):
@@ -182,7 +183,7 @@ async def test_recorded_run_is_used_and_labelled_without_elixir(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("PATH", "")
-    cluster = BeamCluster(real_time=False)
+    cluster = BeamCluster(load_adapter=load_beam_adapter, real_time=False)
     for words in (("link",), ("kill", "n3"), ("pause", "n2")):
         await cluster.run_command(words)
     cluster.advance_clock(90_000_000)
@@ -192,7 +193,7 @@ async def test_recorded_run_is_used_and_labelled_without_elixir(
     assert 45 <= cluster.status.stop.after_s <= 80
     with pytest.raises(BeamError, match="“crash room-9”"):
         await cluster.run_command(("crash", "room-9"))
-    absent = BeamCluster(recording_path=tmp_path / "none.txt")
+    absent = BeamCluster(load_adapter=load_beam_adapter, recording_path=tmp_path / "none.txt")
     absent.start_in_background()
     await asyncio.sleep(0)
     assert absent.status.state == "absent"
@@ -207,7 +208,7 @@ async def test_nodes_that_do_not_start_are_replaced_by_the_recorded_run(
         (tmp_path / program).write_text("#!/bin/sh\nexit 1\n")
         (tmp_path / program).chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
-    cluster = BeamCluster()
+    cluster = BeamCluster(load_adapter=load_beam_adapter)
     await cluster.run_command(("begin",))
     assert cluster.status.recorded
     assert cluster.status.error

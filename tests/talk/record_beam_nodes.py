@@ -1,14 +1,20 @@
-"""Records the run of real BEAM nodes that the talk replays when it can't start them."""
+"""Records the run of real BEAM nodes that the talk replays when it can't start them.
+
+python -m tests.talk.record_beam_nodes > talk/elixir/recorded.txt
+python -m tests.talk.record_beam_nodes final > talk/elixir/recorded_final.txt
+"""
 
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Sequence
 from datetime import date
 from time import time_ns
 from typing import Final
 
-from talk.stage.beam.processes import BeamNodes
+from masterless import load_beam_adapter
+from talk.stage.beam.processes import BeamNodes, is_elixir_installed
 
 RECORDED_COMMANDS: Final = (
     (1.5, "crash room-7"),
@@ -79,21 +85,26 @@ async def record_erlang_session(
         if line.startswith("up "):
             _, release, elixir, _ = line.split()
             began = time_ns()
-            print(f"# {date.today():%d %b %Y}, Elixir {elixir} on Erlang/OTP {release}")  # noqa: T201, DTZ011
+            print(f"# {date.today():%d %b %Y}, Elixir {elixir} on Erlang/OTP {release}")  # noqa: DTZ011
             up.set()
         if line.startswith(("did ", "cannot ")):
             done.set()
         if up.is_set():
-            print((time_ns() - began) // 1_000, line, flush=True)  # noqa: T201
+            print((time_ns() - began) // 1_000, line, flush=True)
 
     up, done = asyncio.Event(), asyncio.Event()
-    nodes = BeamNodes(on_output_line, final_design=final_design, decodes_messages=decodes_messages)
+    nodes = BeamNodes(
+        on_output_line,
+        load_beam_adapter(),
+        final_design=final_design,
+        decodes_messages=decodes_messages,
+    )
     try:
         await nodes.start()
         await up.wait()
         await asyncio.sleep(1)
         for seconds, command in commands:
-            print(f"> {command}", flush=True)  # noqa: T201
+            print(f"> {command}", flush=True)
             began = time_ns()
             done.clear()
             nodes.send_command(command.split())
@@ -101,3 +112,12 @@ async def record_erlang_session(
             await asyncio.sleep(seconds)
     finally:
         await nodes.stop()
+
+
+if __name__ == "__main__":
+    if not is_elixir_installed():
+        sys.exit("recording requires Elixir (mix) and Erlang")
+    if sys.argv[1:] == ["final"]:
+        asyncio.run(record_final_design())
+    else:
+        asyncio.run(record_erlang_session())
