@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cluster.observe.view.names import Action
 from talk.deck.model import Deck
 from talk.deck.titles import deck_title
 from talk.learn.card import paint_popup_border, paste_popup
 from talk.learn.menu import DIGITS
 from talk.learn.screen import FooterKey, dim_frame, paint_lesson_footer
+from tui.action_names import Action
 from tui.actions.commands import PressKey
 from tui.actions.model import LessonCommand, Offer
 from tui.draw.frame import Frame

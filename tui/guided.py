@@ -8,8 +8,8 @@ from typing import Final, Literal, NamedTuple
 from cluster.config import ArchitectureName
 from cluster.observe.stories.story import CausalTrace
 from cluster.observe.view.key_operation import KeyOperation
-from cluster.observe.view.names import Action
 from cluster.values.members import NodeId
+from tui.action_names import Action
 
 
 class Omissions(NamedTuple):

@@ -41,7 +41,7 @@ from cluster.observe.stories.story_playback import (
 )
 from cluster.observe.stories.trace_index import TraceIndex
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.names import Action
+from tui.action_names import Action
 
 ONLY_MAX: Final = 40
 """Number of stories about one key or node that the user can page through."""

@@ -15,8 +15,8 @@ from cluster.config import ProfileName
 from cluster.lab.lab_facts import LabError
 from cluster.lab.options import DemoOptions
 from cluster.observe.sources.own_clusters import ClusterListing
-from cluster.observe.view.names import Activity
 from cluster.util.errors import ExitStatus
+from cluster.util.program import Activity
 from masterless.cli.errors import EXIT_FAILURE, exit_on_error
 from masterless.cli.options import serve_errors_as_command_errors
 from tui.draw.themes import AppearanceOptions

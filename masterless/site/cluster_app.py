@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.experiments.compare.results import SCHEDULES
-from cluster.observe.view.names import TABS_BY_NAME, Action
+from cluster.observe.view.screen_names import TABS_BY_NAME
 from cluster.sim.interactive.links import ReplayLink, ReplayLinkError, format_link, parse_link
 from cluster.sim.simulator import START
 from masterless.site.bridge import LocalSimulation
@@ -50,6 +50,7 @@ from masterless.site.pictures.arrivals import ArrivalDelay
 from masterless.site.pictures.arrows import with_request_arrows, with_story_arrows
 from masterless.site.pictures.svg import Markup
 from masterless.site.shared_links import moment_link, paced_replay, start_of_tour, step_link
+from tui.action_names import Action
 from tui.actions.model import Offer
 from tui.app import attach_simulation, sim_dashboard_options
 from tui.dashboard.actions import FaultInjector

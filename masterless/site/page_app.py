@@ -9,13 +9,13 @@ from msgspec.structs import replace
 
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.recording.timeline import has_state_to_draw
-from cluster.observe.view.names import Action
 from cluster.values.members import NodeId
 from masterless.site.bridge import Page, PageDriver
 from masterless.site.content import PageStatus, button_groups
 from masterless.site.controls import explain_disabled
 from masterless.site.pictures.diagram import HEADING_COLUMNS, diagram_to_svg
 from masterless.site.pictures.svg import Markup
+from tui.action_names import Action
 from tui.actions.model import Offer
 from tui.dashboard.app import MasterlessApp
 from tui.draw.frame import Frame

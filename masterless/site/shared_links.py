@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.client.demo_key.writer import WriterOrder
 from cluster.config import SECOND
-from cluster.observe.view.names import TABS_BY_NAME
+from cluster.observe.view.screen_names import TABS_BY_NAME
 from cluster.sim.interactive.links import ReplayLink, ReplayLinkError, parse_link
 from cluster.sim.interactive.session import WatchSession
 from masterless.site.experiment_player import StepPlace

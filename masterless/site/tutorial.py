@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.observe.view.names import TABS_BY_NAME
+from cluster.observe.view.screen_names import TABS_BY_NAME
 from masterless.cli.commands.learn import SEED
 from masterless.site.bridge import PROGRESS_FILE, Page
 from masterless.site.content import (

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.observe.view.names import TAB_DIGITS, Action
+from cluster.observe.view.screen_names import TAB_DIGITS
 from cluster.util.text_width import text_width
 from talk.learn.card import paint_popup_border, paste_popup
 from talk.learn.lesson import Lesson
 from talk.learn.progress import CompletedLessons
 from talk.learn.screen import FooterKey, dim_frame, paint_lesson_footer
+from tui.action_names import Action
 from tui.actions.commands import PressKey
 from tui.actions.model import LessonCommand, Offer
 from tui.draw.frame import Frame

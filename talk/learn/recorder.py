@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from cluster.config import MS, SECOND
-from cluster.observe.view.names import TAB_DIGITS
+from cluster.observe.view.screen_names import TAB_DIGITS
 from talk.deck.model import Diagram
 from talk.learn.backends import LessonBackend
 from talk.learn.check import run_lesson

@@ -14,7 +14,6 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.experiments.overlay.traces import BroadcastTrace
-from cluster.observe.view.names import Action
 from talk.deck.model import Diagram
 from talk.learn.card import PageCount, full_card_height, paint_card
 from talk.learn.hashing_panels import (
@@ -34,6 +33,7 @@ from talk.pictures.lesson_focus import (
 )
 from talk.pictures.overlay import BROADCAST_PLAYBACK_US, PAUSE_US
 from talk.pictures.slide import DiagramData, render_diagram
+from tui.action_names import Action
 from tui.actions.model import OFFER_TARGET, Offer
 from tui.chrome.footer import format_key_label
 from tui.chrome.layout import body_box

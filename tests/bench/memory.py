@@ -33,7 +33,7 @@ from msgspec.structs import replace
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MessageReceived, MessageSent
 from cluster.observe.recording.reader import Recording
-from cluster.observe.view.names import TAB_DIGITS
+from cluster.observe.view.screen_names import TAB_DIGITS
 from cluster.runtime import clock
 from tests.bench.dashboard import ROOT, drain, spawn
 from tests.bench.figures import figure

@@ -31,7 +31,7 @@ from cluster.observe.sources.simulated_keys import build_key_replicas, with_resu
 from cluster.observe.view.key_inspection import KeyInspection
 from cluster.observe.view.key_operation import KeyOperation, describe_operation
 from cluster.observe.view.model import ClusterView, Simulated
-from cluster.observe.view.names import TABS_BY_NAME, ScreenName
+from cluster.observe.view.screen_names import TABS_BY_NAME, ScreenName
 from cluster.observe.view.trouble import TroubleList
 from cluster.sim.interactive.commands import (
     AdvanceTime,

@@ -12,7 +12,7 @@ import pytest
 from cluster.config import SECOND, RingConfig
 from cluster.facts import node as facts
 from cluster.facts.envelope import Fact
-from cluster.observe.view.names import TABS_BY_NAME
+from cluster.observe.view.screen_names import TABS_BY_NAME
 from cluster.protocol.store.ring import build_ring, rendezvous_score_percent
 from cluster.sim.interactive.commands import AdvanceTime, Replay
 from cluster.sim.interactive.links import parse_link

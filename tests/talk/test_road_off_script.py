@@ -10,7 +10,7 @@ import pytest
 from textual.events import Key
 
 from cluster.config import MS
-from cluster.observe.view.names import TAB_DIGITS
+from cluster.observe.view.screen_names import TAB_DIGITS
 from cluster.values.members import NodeId
 from masterless.cli.commands.talk_deck import BUNDLED_DECK, bundled_outline
 from talk.deck.model import Slide, is_in_main_sequence

@@ -9,7 +9,7 @@ from textual.pilot import Pilot
 
 from cluster.lab.lab_facts import LabError
 from cluster.observe.recording.timeline import has_state_to_draw
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.values.fault_actions import FaultRequest, requested_fault
 from tests.tui.story import QUIET, story
 from tui.dashboard.actions import FaultInjector

@@ -9,7 +9,7 @@ import os
 from difflib import unified_diff
 from pathlib import Path
 
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from tui.actions.footer import footer_actions
 from tui.chrome.footer import _GAP, _place_actions
 from tui.chrome.layout import body_box

@@ -13,7 +13,7 @@ from cluster.observe.fold.fold import fold
 from cluster.observe.recording.live_buffer import LiveBuffer
 from cluster.observe.recording.playback import PlaybackController
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.values.members import NodeId
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster
 from tests.tui.story import DEAD, KILLED, QUIET, scene_at, story

@@ -9,7 +9,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.observe.view.format import capitalized
-from cluster.observe.view.names import SCREEN_TITLES, TAB_DIGITS, Action, ScreenName, Submenu
+from cluster.observe.view.screen_names import SCREEN_TITLES, TAB_DIGITS, ScreenName
+from tui.action_names import Action, Submenu
 from tui.actions.commands import PressKey
 from tui.actions.data import data_offers, key_offers, quorum_offers, request_offers
 from tui.actions.faults import cut_offers, host_offers, node_offers, split_offers

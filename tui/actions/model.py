@@ -6,9 +6,9 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from cluster.observe.view.names import Action, Submenu
 from cluster.values.fault_actions import FaultAction
 from cluster.values.members import NOBODY, NodeId
+from tui.action_names import Action, Submenu
 from tui.actions.commands import ParsedCommand
 
 OFFER_TARGET: Final = "offer:"

@@ -11,9 +11,10 @@ from typing import Final, NamedTuple
 
 from cluster.observe.fold.fold import fact_text
 from cluster.observe.view.format import log_source_label
-from cluster.observe.view.names import Action, ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.util.glyphs import SETS, GlyphSet, convert_for_glyph_set
 from cluster.util.text_width import text_width
+from tui.action_names import Action
 from tui.actions.footer import FooterAction, fit_action_labels, footer_actions
 from tui.chrome.layout import TIMELINE_MIN_HEIGHT, body_box
 from tui.chrome.tabs import BAR

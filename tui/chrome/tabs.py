@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from cluster.observe.state.system import reports_metric
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
+from cluster.observe.view.screen_names import SCREEN_TITLES, TAB_DIGITS, ScreenName
 from tui.draw.frame import Button, Frame
 from tui.draw.panel import paste_with_click_targets
 

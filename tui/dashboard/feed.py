@@ -15,9 +15,9 @@ from cluster.observe.recording.playback import Notice, PlaybackController
 from cluster.observe.recording.timeline import FactTimeline
 from cluster.observe.state.observed import time_to_display
 from cluster.observe.view.model import ClusterView, Simulated
-from cluster.observe.view.names import Action
 from cluster.observe.view.trouble import TroubleList
 from cluster.runtime import clock
+from tui.action_names import Action
 
 ViewClock = Callable[[ClusterView], int]
 """Returns the time to display for a view, in microseconds."""

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from cluster.config import SECOND
 from cluster.observe.recording.stage_moments import walked_stages
 from cluster.observe.state.incident_accounts import account_of
-from cluster.observe.view.names import Action
 from cluster.observe.view.trouble import TroubleRow
+from tui.action_names import Action
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.pointer import LinkNavigator
 from tui.dashboard.state import DashboardState

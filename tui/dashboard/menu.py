@@ -11,7 +11,7 @@ from typing import Final, Protocol
 
 from msgspec.structs import replace
 
-from cluster.observe.view.names import Action, Submenu
+from tui.action_names import Action, Submenu
 from tui.actions.available import submenu_offers
 from tui.actions.data import offer_of_write
 from tui.actions.model import (

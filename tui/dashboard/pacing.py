@@ -17,7 +17,7 @@ from cluster.observe.recording.timeline import has_state_to_draw
 from cluster.observe.state.system import engine_info
 from cluster.observe.stories.story_playback import ROW_US
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.runtime import clock
 from cluster.sim.workers import HAS_THREADS
 from cluster.util.memo import IdentityCache

@@ -9,10 +9,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.experiments.compare.rerun import COMPARED_DESIGNS, DesignOutcome, Rerun
-from cluster.observe.view.names import Action
 from cluster.runtime.tasks import TaskSet
 from cluster.sim.workers import WorkerDiedError, WorkFailedError, start_worker
 from cluster.values.action_history import ActionHistory
+from tui.action_names import Action
 from tui.compare_state import RerunState
 from tui.dashboard.compare_player import start_failure
 from tui.dashboard.feed import FactFeed

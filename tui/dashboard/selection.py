@@ -17,9 +17,10 @@ from cluster.observe.details.room_lanes import adjacent_room
 from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.observed import adjacent_ring_name, ring_to_display
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.names import TAB_DIGITS, Action, ScreenName
+from cluster.observe.view.screen_names import TAB_DIGITS, ScreenName
 from cluster.values.members import NodeId
 from cluster.values.snapshot import SHELL_LABEL
+from tui.action_names import Action
 from tui.dashboard.key_tab.key_operations import choose_coordinator
 from tui.draw.frame import APPLICATION, ROOM
 from tui.explain.followed_process import (

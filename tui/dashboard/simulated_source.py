@@ -23,11 +23,11 @@ from cluster.observe.recording.playback import Notice
 from cluster.observe.view.key_inspection import KeyCopy
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView, Simulated
-from cluster.observe.view.names import Action
 from cluster.runtime.tasks import TaskSet
 from cluster.sim.workers import WorkerDiedError, WorkerHandle, start_worker
 from cluster.values.hot_key import HotKey
 from cluster.values.members import NodeId
+from tui.action_names import Action
 from tui.keymap import BY_ACTION
 
 if TYPE_CHECKING:

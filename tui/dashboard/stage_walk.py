@@ -17,8 +17,9 @@ from cluster.observe.recording.stage_moments import (
 )
 from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.names import Action, ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.runtime import clock
+from tui.action_names import Action
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from time import localtime
 from typing import Final
 
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.runtime import clock
 from tui.dashboard.selection import Selection
 from tui.draw.themes import (

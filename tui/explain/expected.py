@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.assessment import assess
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from tui.scene import Scene
 
 

@@ -13,7 +13,7 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from cluster.observe.state.system import reports_metric
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from tui.glossary import (
     engines,
     general,

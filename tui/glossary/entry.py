@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.observe.wording.external_systems import unavailable_reason
 from cluster.values.snapshot import ReportedFigure
 from tui.scene import Scene

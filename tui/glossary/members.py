@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from tui.glossary.entry import E
 from tui.glossary.figures import (
     describe_hints,

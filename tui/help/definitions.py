@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 
 
 class Term(NamedTuple):

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.util.text_width import one_char_per_cell
 from cluster.values.members import NodeId
 from tui.chrome.layout import HEADER_ROWS, body_box

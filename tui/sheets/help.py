@@ -8,8 +8,9 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.observe.state.system import engine_info, has_suspect_state
-from cluster.observe.view.names import TAB_DIGITS, Action, ScreenName
+from cluster.observe.view.screen_names import TAB_DIGITS, ScreenName
 from cluster.util.glyphs import SETS, Glyphs
+from tui.action_names import Action
 from tui.actions.commands import available_commands, is_offered
 from tui.chrome.footer import format_key_label
 from tui.chrome.layout import body_box

@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.observe.state.observed import format_count, ring_name, ring_to_display
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.names import SCREEN_TITLES, TAB_DIGITS
+from cluster.observe.view.screen_names import SCREEN_TITLES, TAB_DIGITS
 from tui.chrome.layout import body_box
 from tui.draw.frame import Frame, StyledText
 from tui.glossary import describe_current_value

@@ -31,7 +31,7 @@ from msgspec.structs import replace
 from textual_serve.app_service import AppService
 from textual_serve.download_manager import DownloadManager
 
-from cluster.observe.view.names import SCREEN_TITLES, TAB_DIGITS
+from cluster.observe.view.screen_names import SCREEN_TITLES, TAB_DIGITS
 from cluster.runtime.child_start import start_child
 from cluster.runtime.process import kill_child
 from cluster.util.input_limits import parse_json

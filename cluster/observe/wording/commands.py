@@ -16,9 +16,9 @@ from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.state.nodes.stability import unstable_nodes
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.names import PROGRAM
 from cluster.observe.view.request_failures import observed_failures
 from cluster.runtime.network.addresses import is_loopback
+from cluster.util.program import PROGRAM
 from cluster.util.shell_words import shell_command
 from cluster.values.members import UNKNOWN_ADDRESS, MemberState, NodeId
 

@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from cluster.observe.view.names import SCREEN_TITLES, ScreenName
+from cluster.observe.view.screen_names import SCREEN_TITLES, ScreenName
 from cluster.util.errors import ExitStatus
 from cluster.util.shell_words import quote_path
 from masterless.cli.argument_types import parse_export_file, parse_seconds

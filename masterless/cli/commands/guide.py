@@ -11,7 +11,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any, ClassVar, Final
 
-from cluster.observe.view.names import SCREEN_TITLES, TAB_DIGITS
+from cluster.observe.view.screen_names import SCREEN_TITLES, TAB_DIGITS
 from cluster.util.errors import ExitStatus
 from masterless.cli.argument_types import ADDRESS_TYPES, parse_output_directory, parse_output_file
 from masterless.cli.errors import EXIT_OK, EXIT_USAGE, CommandError

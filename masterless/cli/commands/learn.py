@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from cluster.observe.view.names import Activity
 from cluster.util.errors import ExitStatus
+from cluster.util.program import Activity
 from masterless.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, OptionError
 from masterless.cli.options import APPEARANCE_OPTIONS, add_appearance_options, appearance_from_args
 from masterless.cli.output import print_streaming_line, say, warn

@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from cluster.observe.view.names import TABS_BY_NAME
+from cluster.observe.view.screen_names import TABS_BY_NAME
 from cluster.util.errors import ExitStatus
 from cluster.util.output_files import HISTORY, SHIVIZ_LOG
 from masterless.cli.argument_types import (

@@ -7,8 +7,8 @@ import sys
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Final
 
-from cluster.observe.view.names import Activity
 from cluster.util.errors import ExitStatus
+from cluster.util.program import Activity
 from masterless.cli.commands.talk_deck import first_slide_index, is_bundled
 from masterless.cli.commands.talk_notes import serve_presenter_view
 from masterless.cli.commands.talk_serve import serve_audience_page

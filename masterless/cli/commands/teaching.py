@@ -8,9 +8,9 @@ from __future__ import annotations
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
-from cluster.observe.view.names import Activity
 from cluster.runtime.process import run
 from cluster.util.errors import ExitStatus
+from cluster.util.program import Activity
 from masterless.cli.commands.learn import SEED, create_menu
 from masterless.cli.commands.talk_deck import bundled_outline
 from masterless.cli.commands.talk_present import present_part

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from cluster.observe.recording.reader import NotARecordingError, Recording
-from cluster.observe.view.names import PROGRAM
+from cluster.util.program import PROGRAM
 from talk.deck.model import Act, Deck, Slide, slide_actions
 from talk.deck.titles import slide_title
 from talk.deck.vocabulary import BEAM

@@ -11,12 +11,12 @@ import pytest
 import masterless
 from cluster.config import RingConfig
 from cluster.lab.options import DemoOptions
-from cluster.observe.view.names import Activity
 from cluster.runtime.option_checks import build_config
 from cluster.runtime.options import PARTITIONS_MAX, InvalidOptionsError, NodeOptions
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.links import ReplayLink, format_link, parse_link
 from cluster.sim.interactive.session import InteractiveSim
+from cluster.util.program import Activity
 from masterless.cli.argument_types import parse_partition_count
 from tui.app import _demo_command, sim_dashboard_options
 from tui.dashboard.simulated_source import SimSource

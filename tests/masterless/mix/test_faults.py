@@ -14,7 +14,7 @@ from cluster.facts.observer import ProcessObserved
 from cluster.lab.lab_facts import LAB
 from cluster.observe.polling.poll import Poll, PolledNode, PolledState
 from cluster.observe.sources.poll_facts import PollDiffer
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.values.members import UNKNOWN_ADDRESS, MemberState, NodeId
 from cluster.values.observer.evidence import Evidence
 from cluster.values.observer.findings import Finding

@@ -18,7 +18,7 @@ import pytest
 
 import masterless
 from cluster.config import SECOND
-from cluster.observe.view.names import TAB_DIGITS
+from cluster.observe.view.screen_names import TAB_DIGITS
 from cluster.sim.interactive.commands import (
     AdvanceTime,
     Replay,

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from cluster.observe.recording.history import read_history
 from cluster.observe.recording.timeline import FactTimeline
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.names import TAB_DIGITS
+from cluster.observe.view.screen_names import TAB_DIGITS
 from cluster.sim.stepping.steps import StepState
 from cluster.values.members import NodeId
 from masterless.cli.text.incident_report import incident_report

@@ -11,7 +11,7 @@ from cluster.analysis.incidents.observed.facts import OBSERVED_KINDS
 from cluster.config import MS
 from cluster.facts.envelope import Fact
 from cluster.observe.fold.fold import fold
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.observe.wording.incident_summary import headline
 from cluster.values.members import NodeId
 from masterless.cli.cluster_queries import FailureHistory

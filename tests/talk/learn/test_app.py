@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from cluster.observe.view.names import Action
 from talk.learn.lesson import open_lessons
 from talk.learn.progress import CompletedLessons
 from tests.talk.learn.support import short_lesson, tutorial
+from tui.action_names import Action
 from tui.dashboard.frame_widget import FrameView
 
 WRITE = ("w", *"cat", "enter", *"meow", "enter")

@@ -13,7 +13,7 @@ from cluster.facts.observer import WatchSampled
 from cluster.observe.health.findings import cluster_state
 from cluster.observe.health.verdict import brief_verdict, verdict
 from cluster.observe.recording.rec_format import RecordedMark, TimelineStatus
-from cluster.observe.view.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
+from cluster.observe.view.screen_names import SCREEN_TITLES, TAB_DIGITS, ScreenName
 from tests.cluster.observe.scenarios import SCENARIOS
 from tests.tui.picture import assert_golden_chrome, assert_known_roles, target_at
 from tests.tui.story import DEAD, QUIET, SECOND, SUSPECTED, view_at

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.observe.view.names import TAB_DIGITS
+from cluster.observe.view.screen_names import TAB_DIGITS
 from tests.tui.story import QUIET, scene_at
 from tui.chrome.painter import paint_tab_row
 from tui.chrome.tabs import BAR

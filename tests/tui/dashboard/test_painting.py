@@ -10,7 +10,7 @@ from typing import get_args
 
 import pytest
 
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from tui.tabs.registry import PAINTERS
 
 READS_ALL = """

@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 
 import masterless
-from cluster.observe.view.names import TAB_DIGITS
+from cluster.observe.view.screen_names import TAB_DIGITS
 from tests.tui.picture import assert_known_roles
 from tests.tui.story import DEAD, view_at
 from tui.draw.frame import Frame

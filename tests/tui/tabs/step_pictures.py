@@ -6,7 +6,7 @@ from itertools import product
 
 from msgspec.structs import replace
 
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.util.glyphs import ascii_only
 from tests.tui.picture import assert_known_roles
 from tui.guided import STEP_OMISSIONS, Narration, StepCaption, StepPicture

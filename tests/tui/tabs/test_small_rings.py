@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from cluster.config import MS, TEACHING_PARTITIONS
 from cluster.observe.details.incident_stages import incident_stages
 from cluster.observe.state.data.coverage import most_common_ring
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.observe.wording.small_rings import no_partitions_text
 from cluster.values.members import NodeId
 from masterless.cli.text.ring import ring_json, ring_text

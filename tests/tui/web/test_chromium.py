@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from cluster.observe.view.names import SCREEN_TITLES
+from cluster.observe.view.screen_names import SCREEN_TITLES
 from tests.support.chromium import NEEDS_CHROMIUM, Browser, Page, chromium
 from tests.tui.web.served_dashboard import Pages, served
 from tui.chrome.layout import TIMELINE_MIN_HEIGHT

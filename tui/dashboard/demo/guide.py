@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from cluster.observe.health.formation import is_forming
 from cluster.observe.state.incident_accounts import unresolved_incidents
-from cluster.observe.view.names import Action
 from cluster.values.members import NodeId
+from tui.action_names import Action
 from tui.actions.model import OfferCommand, StartExperiment
 from tui.chrome.guide_strip import GUIDED_MIN
 from tui.dashboard.actions import FaultQueue

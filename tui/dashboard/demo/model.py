@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from cluster.observe.view.names import Action
 from cluster.values.members import NodeId
+from tui.action_names import Action
 from tui.actions.model import OfferCommand
 
 

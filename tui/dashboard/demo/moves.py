@@ -11,7 +11,8 @@ from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from cluster.config import MS, HeldTimer
-from cluster.observe.view.names import Action, ScreenName
+from cluster.observe.view.screen_names import ScreenName
+from tui.action_names import Action
 from tui.dashboard.demo.capabilities import Capabilities
 from tui.dashboard.demo.outcomes import Outcome
 from tui.dashboard.demo.situation import Side, Situation

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from tui.dashboard.demo.situation import needed_repairs
 from tui.scene import Scene
 

@@ -10,7 +10,7 @@ from typing import Literal
 from cluster.config import HeldTimer
 from cluster.observe.stories.story import CausalTrace
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.values.members import NOBODY, NodeId
 from tui.actions.model import Offer, StartExperiment
 from tui.dashboard.demo.capabilities import Permissions, capabilities_of

@@ -7,8 +7,9 @@ from typing import Final
 from cluster.config import SECOND
 from cluster.observe.health.formation import is_forming
 from cluster.observe.view.format import joined
-from cluster.observe.view.names import Action, ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.values.members import NodeId
+from tui.action_names import Action
 from tui.actions.commands import PressKey
 from tui.actions.model import AdvanceExperiment, StartExperiment
 from tui.dashboard.demo.experiments import RECOVERY

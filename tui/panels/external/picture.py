@@ -36,7 +36,7 @@ from cluster.observe.state.observed import (
 )
 from cluster.observe.state.requirements import outdated_replicas
 from cluster.observe.view.format import capitalized, format_bytes, short_number
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.util.glyphs import SETS
 from cluster.util.percentages import format_percent
 from cluster.values.key_names import escape_key

@@ -17,7 +17,7 @@ from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.state.observed import NOT_INSPECTED, is_adapter_detached
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.format import counted, duration
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.util.glyphs import SETS
 from cluster.util.text_width import text_width
 from cluster.values.members import NodeId

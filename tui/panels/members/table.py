@@ -34,7 +34,7 @@ from cluster.observe.state.rates import current_latency, current_rate, format_ra
 from cluster.observe.state.system import engine_info, reports_metric
 from cluster.observe.view.format import abbreviate_names, age, short_number
 from cluster.observe.view.model import NodeView
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.observe.view.series import max_across_series, node_series, operations_per_second
 from cluster.util.glyphs import SETS
 from cluster.util.text_width import text_width

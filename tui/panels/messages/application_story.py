@@ -15,7 +15,7 @@ from cluster.observe.stories.traffic_ranking import (
     ticks_per_second,
 )
 from cluster.observe.view.format import counted, short_number
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.util.text_width import text_width
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_panel

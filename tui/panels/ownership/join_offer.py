@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.observe.view.names import TAB_DIGITS
+from cluster.observe.view.screen_names import TAB_DIGITS
 from tui.chrome.layout import body_box
 from tui.draw.frame import StyledText
 from tui.draw.panel import Box

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.observe.state.data.placement import PartitionLocation, locate_key
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.util.glyphs import SETS
 from cluster.util.memo import IdentityCache
 from cluster.values.key_names import escape_key

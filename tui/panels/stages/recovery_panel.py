@@ -34,7 +34,7 @@ from cluster.observe.state.nodes.connection import is_disconnected
 from cluster.observe.state.nodes.liveness import liveness
 from cluster.observe.state.system import engine_info, has_suspect_state
 from cluster.observe.view.format import capitalized, with_verb
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.observe.wording.comparison_wait import comparison_wait_suffix
 from cluster.observe.wording.incident_summary import (
     missing_data_text,

@@ -20,7 +20,7 @@ from cluster.observe.details.key_copies import KeyCopies
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.rates import current_rates, format_rate, scope_suffix
 from cluster.observe.view.message_rates import FAMILY_LABELS, FAMILY_RATES
-from cluster.observe.view.names import TAB_DIGITS
+from cluster.observe.view.screen_names import TAB_DIGITS
 from cluster.util.glyphs import SETS
 from cluster.util.memo import IdentityCache
 from cluster.util.text_width import text_width

@@ -7,8 +7,8 @@ from typing import Final
 from cluster.analysis.incidents.model import IncidentStage
 from cluster.observe.state.incident_accounts import IncidentAccount
 from cluster.observe.view.format import capitalized
-from cluster.observe.view.names import Action
 from cluster.util.text_width import text_width
+from tui.action_names import Action
 from tui.chrome.footer import format_key_label
 from tui.draw.frame import Button, Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel

@@ -14,10 +14,10 @@ from msgspec.structs import replace
 from cluster.observe.stories.story import TraceFilter, build_trace, concurrent_gossip, trace_roots
 from cluster.observe.stories.trace_index import TraceIndex
 from cluster.observe.view.model import Simulated
-from cluster.observe.view.names import Action
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_known_roles, footer_text
 from tests.tui.traced import death, looked, missed, put, text, view
+from tui.action_names import Action
 from tui.dashboard.selection import Selection, apply_shortcut
 from tui.draw.axis import TimeAxisWithBreaks
 from tui.keymap import SCREENS

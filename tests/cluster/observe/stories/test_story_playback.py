@@ -19,10 +19,10 @@ from cluster.observe.stories.story_playback import (
 )
 from cluster.observe.stories.trace_index import TraceIndex
 from cluster.observe.view.model import ClusterView, TimelineMark
-from cluster.observe.view.names import Action
 from cluster.observe.view.trace import Trace
 from tests.tui.story import KILLED, split_story, view_at
 from tests.tui.traced import KEY, death, put, told, view
+from tui.action_names import Action
 from tui.story_selection import (
     EMPTY_SELECTION,
     ROW_TARGET,

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 import masterless
-from cluster.observe.view.names import Activity
+from cluster.util.program import Activity
 from masterless.cli.launcher import DemoLauncher
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]

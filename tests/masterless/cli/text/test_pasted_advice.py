@@ -12,9 +12,9 @@ from cluster.client.errors import ClientError
 from cluster.observe.health.advice import advice_steps, operator_advice
 from cluster.observe.sources.live import with_access
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.names import PROGRAM
 from cluster.observe.wording.commands import own_command
 from cluster.protocol.inputs import ForgetCommand
+from cluster.util.program import PROGRAM
 from masterless import parser
 from tests.system.truth.drill.cluster import DrillCluster, Vantage
 from tests.system.truth.drill.watch import Scenario, WatchedCluster

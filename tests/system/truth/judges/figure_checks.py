@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
-from cluster.observe.view.names import TAB_DIGITS
+from cluster.observe.view.screen_names import TAB_DIGITS
 from masterless.cli.text.json_text import to_json
 from masterless.cli.text.status_report import build_status
 from tests.system.truth.judges.figure_ledger import CLIENTS, Ledger

@@ -10,7 +10,7 @@ from cluster.observe.health.findings import assess_health
 from cluster.observe.health.problems import rooms
 from cluster.observe.health.problems.rooms import check_rooms
 from cluster.observe.health.verdict import brief_verdict
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId

@@ -17,7 +17,7 @@ from cluster.observe.state.incident_accounts import incident_stage_names
 from cluster.observe.state.observed import format_range, ring_availability, ring_to_display
 from cluster.observe.state.system import down_since_first_poll
 from cluster.observe.view.format import abbreviate_names
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding, FindingCode
 from cluster.values.observer.observed import RecoveryStage

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.observe.stories.process_story import fit_story
-from cluster.observe.view.names import Action, ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.util.text_width import text_width
 from cluster.values.observer.process_messages import AUDIT, LinkMode, MessageCount, MessageOutcome
 from tests.tui.observed_application import (
@@ -22,6 +22,7 @@ from tests.tui.observed_application import (
     ObservedApplication,
 )
 from tests.tui.picture import assert_golden_body, assert_known_roles
+from tui.action_names import Action
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.explain.followed_process import (
     ALL_MESSAGES,

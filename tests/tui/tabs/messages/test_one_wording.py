@@ -12,7 +12,7 @@ from cluster.config import SECOND
 from cluster.observe.fold.fold import fold
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from cluster.protocol.messages import GetRequest, PutRequest, ReplicaWrite, WriteResponse
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.interactive.commands import Setup

@@ -15,7 +15,7 @@ from typing import NamedTuple
 import pytest
 from msgspec.structs import replace
 
-from cluster.observe.view.names import ScreenName
+from cluster.observe.view.screen_names import ScreenName
 from tests.support.idle_clock import run_on_idle_clock
 from tests.tui.dashboard.obedient_reader import ReaderRun, speed_up
 from tui.draw.frame import Frame

@@ -9,13 +9,13 @@ from cluster.config import MS, SECOND
 from cluster.observe.details.incident_stages import incident_stages
 from cluster.observe.fold.fold import fold
 from cluster.observe.view.model import ClusterView
-from cluster.observe.view.names import Action
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.fault_actions import parse_fault
 from tests.tui.picture import target_at
 from tests.tui.story import DEAD, RECOVERED, SUSPECTED, scene_at, with_selection
 from tests.tui.tabs.overview.simulated import SimulatedCluster
+from tui.action_names import Action
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.draw.frame import Button, ScreenLink
 from tui.explain.stage_selection import (
