@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.experiments.pairs.model import BOUNDS
-from cluster.observe.view.format import number
+from cluster.util.quantities import number
 from talk.check import SlideReport
 from talk.deck.model import ALL, Act, DeckClaim, Say, Slide
 from talk.deck.vocabulary import AUDIT

@@ -26,9 +26,9 @@ from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.errors import describe_os_error
 from cluster.observe.polling.grouping import group_pairs, sort_nodes
 from cluster.observe.polling.poll import Poll
-from cluster.observe.view.format import joined, with_verb
 from cluster.runtime.network.addresses import is_loopback, is_wildcard
 from cluster.runtime.tasks import cancel_and_wait
+from cluster.util.grammar import joined, with_verb
 from cluster.values.members import Address, NodeId
 from cluster.values.observer.evidence import Caveat
 from cluster.values.observer.findings import Finding

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 from cluster.observe.polling.grouping import group_pairs, sort_nodes
-from cluster.observe.view.format import with_verb
+from cluster.util.grammar import with_verb
 from cluster.values.members import NodeId
 
 VALUES_LISTED: Final = 3

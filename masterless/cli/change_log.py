@@ -16,8 +16,8 @@ from cluster.config import SECOND
 from cluster.observe.health.findings import cluster_state
 from cluster.observe.health.order import rule_for
 from cluster.observe.health.verdict import verdict
-from cluster.observe.view.format import Tone
 from cluster.observe.view.model import OBSERVER, ClusterView, EventLine
+from cluster.observe.view.status_line import Tone
 from cluster.observe.wording.event_rows import MERGE_US, EventRow, merge_lines_of
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import POSSIBLE_LOSSES, Finding

@@ -10,8 +10,8 @@ from cluster.observe.health.advice import printed_advice
 from cluster.observe.health.findings import cluster_state
 from cluster.observe.health.verdict import verdict
 from cluster.observe.sources.live import now_us
-from cluster.observe.view.format import log_source_label
 from cluster.observe.view.model import ClusterView, EventLine
+from cluster.observe.view.node_labels import log_source_label
 from cluster.observe.wording.layout import format_time
 from cluster.runtime.background_writer import BackgroundWriter
 from cluster.runtime.node_log import BoundedLogFile

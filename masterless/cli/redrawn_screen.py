@@ -7,8 +7,8 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.observe.view.format import counted
 from cluster.observe.wording.layout import wrap_lines
+from cluster.util.grammar import counted
 from cluster.util.text_width import clip
 from tui.terminal import replace_control_chars
 

@@ -22,9 +22,9 @@ from cluster.lab.lab_facts import LabError
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.observed import skipped_text
 from cluster.observe.state.process_ends import ends_since
-from cluster.observe.view.format import counted, joined
 from cluster.runtime import clock
 from cluster.util.errors import ErrorText, ExitStatus
+from cluster.util.grammar import counted, joined
 from cluster.values.fault_actions import toggle_if_repeated
 from cluster.values.members import NodeId
 from masterless.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNVERIFIED

@@ -14,8 +14,8 @@ from cluster.lab.beam.workload.invariant import Violation, find_violations
 from cluster.lab.beam.workload.runner import Workload
 from cluster.lab.beam.workload.trial import try_workload
 from cluster.observe.state.process_ends import EndKind, ProcessEnd, describe_end
-from cluster.observe.view.format import counted, joined
 from cluster.runtime import clock
+from cluster.util.grammar import counted, joined
 from cluster.values.members import NodeId
 from cluster.values.observer.writes import FaultAudit, NodeAudit, WriteState
 from masterless.cli.output import warn

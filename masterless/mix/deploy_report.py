@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.lab.beam.errors import error_excerpt
-from cluster.observe.view.format import counted, with_verb
+from cluster.util.grammar import counted, with_verb
 from cluster.values.members import NodeId
 from masterless.mix.deploy_comparison import DeployProblem, DeployResult, exception_name
 from masterless.mix.failures import Direction, Failure, FailureCode

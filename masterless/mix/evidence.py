@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from cluster.config import TimeUs
 from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.errors import LoggedError, error_excerpt, outline_error
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from cluster.values.members import NodeId
 from masterless.cli.output import warn
 from tui.keymap import PROGRAM

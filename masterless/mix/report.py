@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from cluster.lab.beam.connections import Link
-from cluster.observe.view.format import capitalized, counted, joined
+from cluster.util.grammar import capitalized, counted, joined
 from cluster.values.members import NodeId
 from masterless.mix.children import MultipliedChildren
 from masterless.mix.data import STATE_TEXTS, FaultResult

@@ -25,9 +25,9 @@ from cluster.lab.beam.workload.trial import try_workload
 from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.observe.polling.poll import Poll
 from cluster.observe.recording.writer import Recorder
-from cluster.observe.view.format import counted
 from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
+from cluster.util.grammar import counted
 from cluster.values.members import MemberState, NodeId
 from masterless.cli.output import ignore_broken_pipe, warn
 from masterless.mix.source import BeamSource, MessageTap

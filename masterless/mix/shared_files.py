@@ -22,7 +22,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.lab.beam.file_uses import FileUses
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from cluster.values.members import NodeId
 
 FILES_MAX: Final = 200_000

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from cluster.lab.beam.errors import error_excerpt
-from cluster.observe.view.format import counted
 from cluster.observe.wording.layout import format_table
+from cluster.util.grammar import counted
 from masterless.mix.data import FaultResult
 from masterless.mix.deploy_report import (
     ROLLBACK_REMARKS,

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from cluster.observe.details.key_copies import KeyCopies
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.liveness import has_exited
-from cluster.observe.view.format import capitalized, joined, singular_or_plural
 from cluster.observe.wording.stage_text import stage_headline
 from cluster.sim.interactive.links import ReplayLink
+from cluster.util.grammar import capitalized, joined, singular_or_plural
 from masterless.site.content import (
     Card,
     PageButton,

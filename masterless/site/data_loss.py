@@ -12,12 +12,12 @@ from typing import NamedTuple
 from cluster.observe.details.key_writes import version_id_of
 from cluster.observe.details.short_values import shortened
 from cluster.observe.view.followed_key import includes
-from cluster.observe.view.format import joined
 from cluster.protocol.inputs import PacketReceived
 from cluster.protocol.messages import Compound, ReplicaWrite
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.hosts import Host
 from cluster.sim.interactive.session import InteractiveSim
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from cluster.values.replicas import Context
 from tui.explain.followed import followed_copies

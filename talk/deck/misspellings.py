@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from difflib import get_close_matches
 from typing import Final
 
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from talk.deck.grammar.tokens import quote_for_error
 from talk.deck.model import Deck, Slide
 from talk.deck.notes import note_paragraphs, split_speech_and_key_presses, step_count

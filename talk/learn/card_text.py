@@ -9,8 +9,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.observe.view.format import joined
 from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from talk.deck.markdown import join_lines
 from talk.deck.model import Block, StyledRun, line_text

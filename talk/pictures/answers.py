@@ -9,7 +9,7 @@ from cluster.analysis.availability import OUTAGE_BOUND_US
 from cluster.config import SECOND
 from cluster.facts.observer import WorkloadCounted
 from cluster.observe.state.incident_accounts import incident_accounts
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting

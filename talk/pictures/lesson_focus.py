@@ -11,7 +11,7 @@ from cluster.observe.health.order import rule_for
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.stories.story import CausalTrace
-from cluster.observe.view.format import StatusLine
+from cluster.observe.view.status_line import StatusLine
 from cluster.values.key_names import is_about_key
 from talk.deck.model import Diagram
 from tui.explain.followed import retained_traces

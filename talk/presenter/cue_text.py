@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import takewhile
 from typing import Final
 
-from cluster.observe.view.format import duration, number
+from cluster.util.quantities import duration, number
 from talk.deck.model import (
     Act,
     ClusterSpec,

@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.observe.view.format import capitalized
 from cluster.observe.view.screen_names import SCREEN_TITLES, TAB_DIGITS, ScreenName
+from cluster.util.grammar import capitalized
 from tui.action_names import Action, Submenu
 from tui.actions.commands import PressKey
 from tui.actions.data import data_offers, key_offers, quorum_offers, request_offers

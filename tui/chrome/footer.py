@@ -10,7 +10,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from cluster.observe.fold.fold import fact_text
-from cluster.observe.view.format import log_source_label
+from cluster.observe.view.node_labels import log_source_label
 from cluster.observe.view.screen_names import ScreenName
 from cluster.util.glyphs import SETS, GlyphSet, convert_for_glyph_set
 from cluster.util.text_width import text_width

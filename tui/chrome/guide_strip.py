@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.observe.view.format import capitalized
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import capitalized
 from cluster.util.text_width import text_width
 from tui.chrome.layout import TIMELINE_MIN_HEIGHT
 from tui.draw.frame import Button, ColourRole, Frame, StyledVariants

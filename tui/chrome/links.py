@@ -10,9 +10,10 @@ import re
 from typing import Final
 
 from cluster.observe.health.order import rule_for
-from cluster.observe.view.format import NAME, StatusLine
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.node_labels import NAME
 from cluster.observe.view.screen_names import ScreenName
+from cluster.observe.view.status_line import StatusLine
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from tui.draw.frame import ScreenLink

@@ -11,8 +11,8 @@ fills `layout.body_box`, and only a long notice covers its last row.
 
 from __future__ import annotations
 
-from cluster.observe.view.format import StatusLine
 from cluster.observe.view.screen_names import ScreenName
+from cluster.observe.view.status_line import StatusLine
 from tui.chrome.footer import paint_footer
 from tui.chrome.indicator import paint_indicator_and_get_left_x, playback_indicator
 from tui.chrome.layout import TIMELINE_MIN_HEIGHT

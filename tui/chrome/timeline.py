@@ -15,8 +15,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.observe.recording.rec_format import RecordedMark, TimelineStatus
-from cluster.observe.view.format import format_running_time
 from cluster.util.glyphs import SETS, event_symbol_and_colour
+from cluster.util.quantities import format_running_time
 from cluster.util.text_width import text_width
 from tui.chrome.indicator import paint_indicator_and_get_left_x, playback_indicator
 from tui.chrome.source_labels import DataSourceLabel, paint_labels

@@ -13,8 +13,8 @@ from typing import Final
 from cluster.observe.health.findings import HealthReport, assess_health, cluster_state
 from cluster.observe.health.rule import ClusterState
 from cluster.observe.health.verdict import brief_verdict, shortest_texts_with_cause
-from cluster.observe.view.format import StatusLine
 from cluster.observe.view.screen_names import ScreenName
+from cluster.observe.view.status_line import StatusLine
 from cluster.util.glyphs import SETS, Glyphs
 from cluster.util.text_width import text_width
 from tui.chrome.links import status_line_links

@@ -9,7 +9,7 @@ from msgspec import Struct
 from textual.events import Key, Paste
 
 from cluster.config import ArchitectureName
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from tui.actions.commands import InvalidCommandError, ResetCluster
 from tui.draw.themes import AppearanceOptions
 

@@ -16,10 +16,10 @@ from pathlib import Path
 from time import localtime, strftime
 from typing import TYPE_CHECKING, Final
 
-from cluster.observe.view.format import format_stopwatch
 from cluster.observe.view.model import ClusterView
 from cluster.util.atomic_files import replace_atomically
 from cluster.util.output_files import OutputKind, check_replaceable, with_checksum
+from cluster.util.quantities import format_stopwatch
 from tui.keymap import PROGRAM
 
 if TYPE_CHECKING:

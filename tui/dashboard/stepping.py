@@ -9,10 +9,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.lab.lab_facts import LabError
-from cluster.observe.view.format import capitalized
 from cluster.observe.view.model import ClusterView
 from cluster.runtime.tasks import TaskSet
 from cluster.sim.stepping.steps import StepCommand, StepMessage, StepState, StepVerb
+from cluster.util.grammar import capitalized
 from tui.action_names import Action
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.key_tab.key_controls import KeyValueControls

@@ -13,8 +13,8 @@ from cluster.config import MS
 from cluster.observe.details.incident_stages import incident_stages
 from cluster.observe.state.incident_accounts import IncidentAccount
 from cluster.observe.state.masters import architecture_of
-from cluster.observe.view.format import duration
 from cluster.util.memo import IdentityCache
+from cluster.util.quantities import duration
 from tui.explain.caption.moment import Caption
 from tui.explain.chapters import CHAPTER_STAGES, Chapter
 from tui.explain.followed import highlighted_key

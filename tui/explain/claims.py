@@ -21,9 +21,10 @@ from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.connection import is_disconnected
 from cluster.observe.state.requirements import outdated_replicas
-from cluster.observe.view.format import counted, duration, join_spaced
 from cluster.util.glyphs import Glyphs
+from cluster.util.grammar import counted, join_spaced
 from cluster.util.percentages import format_percent
+from cluster.util.quantities import duration
 from tui.draw.frame import StyledSpan
 from tui.explain.ring_state import sides_in_order
 from tui.explain.stages import scene_incident

@@ -17,7 +17,7 @@ from cluster.experiments.compare.results import (
     format_duration,
     format_success_rate,
 )
-from cluster.observe.view.format import counted, joined
+from cluster.util.grammar import counted, joined
 from tui.draw.frame import StyledVariants
 
 _ALMOST_ALL: Final = 0.99

@@ -27,8 +27,8 @@ from cluster.observe.stories.traffic_ranking import (
     traffic_key,
 )
 from cluster.observe.view.application import ProcessName, TrackedMessage
-from cluster.observe.view.format import joined
 from cluster.observe.view.model import ClusterView
+from cluster.util.grammar import joined
 from cluster.util.memo import IdentityCache
 from tui.explain.filtering import matches_filter
 from tui.scene import Scene

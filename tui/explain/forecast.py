@@ -31,11 +31,12 @@ from cluster.observe.state.nodes.removal import will_be_removed
 from cluster.observe.state.rates import qualify_total
 from cluster.observe.state.sides import links_cut_one_way
 from cluster.observe.state.system import engine_info, nodes_not_replicating, traits_of
-from cluster.observe.view.format import counted, duration, joined, singular_or_plural, with_verb
 from cluster.observe.view.model import Belief, NodeView
 from cluster.observe.wording.external_systems import reconnect_conditions_and_actions
 from cluster.protocol.store.ring import Ring, build_ring
+from cluster.util.grammar import counted, joined, singular_or_plural, with_verb
 from cluster.util.memo import IdentityCache
+from cluster.util.quantities import duration
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
 from tui.draw.panel import TextVariants

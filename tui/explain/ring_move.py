@@ -7,7 +7,8 @@ move between old nodes, and only the Ring tab's explanation of the join counts t
 from __future__ import annotations
 
 from cluster.observe.state.data.placement import RingDiff
-from cluster.observe.view.format import joined, with_labels, with_verb
+from cluster.observe.view.node_labels import with_labels
+from cluster.util.grammar import joined, with_verb
 from tui.explain.ring_state import ring_state, short_node_labels
 from tui.scene import Scene
 

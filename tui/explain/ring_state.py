@@ -23,7 +23,7 @@ from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
 from cluster.observe.state.nodes.node_states import NodeState, node_states
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import abbreviate_names, common_prefix_length
+from cluster.observe.view.node_labels import abbreviate_names, common_prefix_length
 from cluster.util.memo import IdentityCache
 from cluster.util.text_width import clip, fitting_suffix, text_width
 from cluster.values.members import NodeId, natural_sort_key

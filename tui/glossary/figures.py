@@ -22,10 +22,11 @@ from cluster.observe.state.rates import (
     saved_and_failed_writes,
     scope_suffix,
 )
-from cluster.observe.view.format import counted, duration, join_spaced, joined
 from cluster.observe.view.model import NodeView
 from cluster.observe.view.series import operations_per_second
 from cluster.observe.wording.small_rings import teaching_size_texts
+from cluster.util.grammar import counted, join_spaced, joined
+from cluster.util.quantities import duration
 from cluster.values.members import MemberState, NodeId
 from tui.explain.ring_state import sides_in_order
 from tui.glossary.entry import SceneDescriber

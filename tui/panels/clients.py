@@ -19,9 +19,9 @@ from cluster.observe.state.assessment import assess
 from cluster.observe.state.data.client_writes import audit_gap, describe_state, failed_write_counts
 from cluster.observe.state.data.losses import write_audit_ran_before_recovery
 from cluster.observe.view.clients import PERIODS_MAX, ClientLane
-from cluster.observe.view.format import duration, short_number
 from cluster.observe.view.model import ClusterView
 from cluster.util.glyphs import SETS
+from cluster.util.quantities import duration, short_number
 from cluster.util.text_width import text_width
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observer.writes import WriteSpan

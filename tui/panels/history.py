@@ -13,9 +13,10 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Final, NamedTuple
 
-from cluster.observe.view.format import age, duration, with_labels
+from cluster.observe.view.node_labels import with_labels
 from cluster.observe.view.trouble import TroubleList, TroubleRow
 from cluster.observe.wording.trouble_list import coverage_texts
+from cluster.util.quantities import age, duration
 from cluster.util.text_width import text_width
 from tui.draw.frame import Button, Frame, StyledSpan
 from tui.draw.panel import Box, first_fitting, paint_panel

@@ -18,8 +18,8 @@ from cluster.facts.observer import RoomCounted
 from cluster.observe.details.room_lanes import RoomCell, room_cells_by_node
 from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.node_states import node_state
-from cluster.observe.view.format import counted
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
 from cluster.util.text_width import text_width
 from cluster.values.members import NOBODY, NodeId
 from tui.draw.frame import Frame, StyledText

@@ -24,8 +24,8 @@ from cluster.experiments.pairs.model import (
     Metric,
     parse_progress_line,
 )
-from cluster.observe.view.format import number
 from cluster.util.glyphs import SETS, GlyphSet, ascii_only
+from cluster.util.quantities import number
 from tui.draw.frame import ColourRole, Frame, NextColumn, NextRow
 from tui.draw.panel import first_fitting
 

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from cluster.observe.view.format import counted
 from cluster.observe.view.trouble import TroubleList, TroubleRow
 from cluster.observe.wording.trouble_list import UNCOUNTED_REQUESTS, coverage_texts
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
 from cluster.util.text_width import text_width
 from tui.chrome.footer import format_key_label
 from tui.chrome.layout import body_box

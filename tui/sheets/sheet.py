@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from tui.chrome.footer import format_key_label
 from tui.chrome.layout import body_box
 from tui.draw.frame import ColourRole, Frame, StyledText, intern_style, style_by_id

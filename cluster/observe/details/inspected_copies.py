@@ -10,10 +10,10 @@ from cluster.observe.details.counter_names import explain_further_counters
 from cluster.observe.details.key_copies import KeyCopies, key_copies
 from cluster.observe.details.key_detail import format_context
 from cluster.observe.view.followed_key import FollowedKey, ObservedCopy
-from cluster.observe.view.format import counted
 from cluster.observe.view.key_inspection import KeyInspection
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.records.versions import node_of_actor
+from cluster.util.grammar import counted
 from cluster.util.memo import IdentityCache
 from cluster.values.replicas import Context
 

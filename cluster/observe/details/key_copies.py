@@ -39,9 +39,10 @@ from cluster.observe.view.followed_key import (
     has_value,
     includes,
 )
-from cluster.observe.view.format import StatusLine, Tone, joined, singular_or_plural
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.status_line import StatusLine, Tone
 from cluster.protocol.records.versions import join_contexts
+from cluster.util.grammar import joined, singular_or_plural
 from cluster.util.memo import IdentityCache
 from cluster.values.fault_amounts import describe_amount
 from cluster.values.faults import FAULTS

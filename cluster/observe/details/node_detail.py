@@ -30,17 +30,13 @@ from cluster.observe.state.rates import (
     total_series,
 )
 from cluster.observe.stories.story import LATE_US
-from cluster.observe.view.format import (
-    StatusLine,
-    Tone,
-    counted,
-    duration,
-    format_partitions,
-    join_spaced,
-)
 from cluster.observe.view.model import ClusterView, NodeView, Sample
+from cluster.observe.view.ring_shares import format_partitions
 from cluster.observe.view.series import Series, mean, operations_per_second, per_second
+from cluster.observe.view.status_line import StatusLine, Tone
+from cluster.util.grammar import counted, join_spaced
 from cluster.util.memo import IdentityCache
+from cluster.util.quantities import duration
 from cluster.values.members import STOPPED, MemberState, NodeId
 from cluster.values.snapshot import RECENT_US
 

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 from typing import Final, Literal, NamedTuple, TypeVar
 
 from cluster.observe.state.nodes.agreement import is_live
-from cluster.observe.view.format import age, format_bytes
 from cluster.observe.view.model import NodeView
+from cluster.util.quantities import age, format_bytes
 from cluster.util.text_width import text_width
 from cluster.values.members import UNKNOWN_ADDRESS
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final
 
-from cluster.observe.view.format import common_prefix_length
+from cluster.observe.view.node_labels import common_prefix_length
 from cluster.util.text_width import clip, text_width
 from cluster.values.replicas import TOMBSTONE
 

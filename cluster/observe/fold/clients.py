@@ -11,7 +11,8 @@ from cluster.config import SECOND
 from cluster.facts.observer import WritesAudited, WritesCounted
 from cluster.observe.state.data.client_writes import audit_findings
 from cluster.observe.view.clients import PERIODS_MAX, ClientLane, ClientsView, WritePeriod
-from cluster.observe.view.format import Phrase, counted
+from cluster.observe.view.status_line import Phrase
+from cluster.util.grammar import counted
 from cluster.values.observer.writes import NodeWrites
 
 STALLED_US: Final = SECOND

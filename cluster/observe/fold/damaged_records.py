@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from cluster.client.demo_key.written_keys import KEYS_MAX
 from cluster.config import SECOND
 from cluster.observe.view.damaged_records import DamagedRecord, DamagedRecords
-from cluster.observe.view.format import Phrase
+from cluster.observe.view.status_line import Phrase
 from cluster.protocol.store.ring import partition_of
 from cluster.values.key_names import format_key
 from cluster.values.members import NodeId

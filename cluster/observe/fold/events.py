@@ -39,9 +39,9 @@ from cluster.facts.node import (
 )
 from cluster.observe.fold.event_kinds import EventKindAndNode, classify_event
 from cluster.observe.fold.event_retention import trim_log
-from cluster.observe.view.format import Phrase
 from cluster.observe.view.model import OBSERVER, EventLine, Upkeep, UpkeepKind
 from cluster.observe.view.rooms import BURST_US, BurstKind, RoomEventBurst, RoomsRecovery
+from cluster.observe.view.status_line import Phrase
 from cluster.observe.wording.event_log import (
     describe_room_burst,
     describe_room_recovery,

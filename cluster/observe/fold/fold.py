@@ -113,9 +113,11 @@ from cluster.observe.fold.events import RoomEvent
 from cluster.observe.fold.followed_key import describe_key_switch
 from cluster.observe.fold.observed import Observation
 from cluster.observe.stories.message_terms import labels_for_message_kind
-from cluster.observe.view.format import Phrase, counted, format_bytes, joined
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.observe.view.status_line import Phrase
 from cluster.observe.wording.event_log import describe_clock_comparison
+from cluster.util.grammar import counted, joined
+from cluster.util.quantities import format_bytes
 from cluster.values.key_names import key_label
 from cluster.values.snapshot import FollowedMaster
 

@@ -24,7 +24,7 @@ from cluster.observe.view.followed_key import (
     key_switch_text,
     lacks_write,
 )
-from cluster.observe.view.format import Phrase
+from cluster.observe.view.status_line import Phrase
 from cluster.protocol.records.versions import join_contexts
 from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId

@@ -20,12 +20,14 @@ from cluster.facts.observer import (
 )
 from cluster.observe.state.observed import ring_title, skipped_text, stage_progress_text
 from cluster.observe.state.requirements import replicas_in_state
-from cluster.observe.view.format import Phrase, counted, duration, joined
 from cluster.observe.view.leader_history import with_observed_leaders
 from cluster.observe.view.model import ObservedState
 from cluster.observe.view.request_failures import nodes_by_cause, observed_failures
 from cluster.observe.view.rooms import RECOVERIES_MAX
+from cluster.observe.view.status_line import Phrase
 from cluster.runtime.http_api.http_client import api_failure
+from cluster.util.grammar import counted, joined
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Evidence, Replica
 from cluster.values.observer.observed import NodeRecovery, ObservedGroup, ObservedRing

@@ -16,8 +16,8 @@ from cluster.observe.state.nodes.diagnoses import Diagnosis, diagnose_nodes
 from cluster.observe.state.nodes.liveness import are_running, are_stopped
 from cluster.observe.state.nodes.node_states import NOT_READY, injected_cause, state_predicate
 from cluster.observe.state.system import engine_info, unready_nodes
-from cluster.observe.view.format import joined
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.util.grammar import joined
 from cluster.values.members import STOPPED, MemberState, NodeId
 
 _UNPROVEN: Final[dict[Diagnosis, tuple[str, str]]] = {

@@ -7,7 +7,7 @@ from itertools import dropwhile
 from typing import Any, Literal, NamedTuple
 
 from cluster.observe.state.assessment import Assessment
-from cluster.observe.view.format import capitalized
+from cluster.util.grammar import capitalized
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 

@@ -33,8 +33,8 @@ from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.stability import might_relapse, recently_heard, unstable_nodes
 from cluster.observe.state.requirements import health_evidence
 from cluster.observe.state.system import is_locally_managed, traits_of
-from cluster.observe.view.format import Tone
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.status_line import Tone
 from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Evidence

@@ -35,15 +35,6 @@ from cluster.observe.state.system import (
     has_suspect_state,
     unready_nodes,
 )
-from cluster.observe.view.format import (
-    capitalized,
-    counted,
-    duration,
-    join_spaced,
-    joined,
-    singular_or_plural,
-    with_verb,
-)
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.comparison_wait import comparison_wait_suffix
 from cluster.observe.wording.external_systems import replication_role_suffix
@@ -55,6 +46,15 @@ from cluster.observe.wording.incident_summary import (
     time_since_failure,
     time_to_declare_dead_us,
 )
+from cluster.util.grammar import (
+    capitalized,
+    counted,
+    join_spaced,
+    joined,
+    singular_or_plural,
+    with_verb,
+)
+from cluster.util.quantities import duration
 from cluster.values.faults import FAULTS
 from cluster.values.members import STOPPED, MemberState, NodeId, natural_sort_key
 from cluster.values.observer.findings import Finding

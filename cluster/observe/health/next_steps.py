@@ -10,9 +10,9 @@ from cluster.observe.health.findings import assess_health
 from cluster.observe.health.statements import long_text
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.system import engine_info, traits_of
-from cluster.observe.view.format import joined
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.finding_text import as_listed, describe_finding, headline
+from cluster.util.grammar import joined
 from cluster.values.observer.findings import Finding
 
 

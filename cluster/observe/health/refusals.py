@@ -15,8 +15,8 @@ from cluster.observe.state.masters import leading_since
 from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.stability import instabilities
 from cluster.observe.state.sides import last_heal_at
-from cluster.observe.view.format import joined
 from cluster.observe.view.model import ClusterView, NodeView, OperationOutcomeCounts
+from cluster.util.grammar import joined
 from cluster.util.percentages import format_percent
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId

@@ -32,9 +32,10 @@ from cluster.observe.state.requirements import (
     unmet_requirements,
 )
 from cluster.observe.state.system import engine_info, traits_of
-from cluster.observe.view.format import counted, duration, joined, with_verb
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.wording.finding_text import uncapitalize
+from cluster.util.grammar import counted, joined, with_verb
+from cluster.util.quantities import duration
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.evidence import Caveat, Evidence, Requirement
 from cluster.values.observer.observed import SkippedCheck

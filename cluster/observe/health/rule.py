@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from cluster.observe.health.advice_step import AdviceStep, Case
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
-from cluster.observe.view.format import Tone
 from cluster.observe.view.screen_names import ScreenName
+from cluster.observe.view.status_line import Tone
 from cluster.values.observer.findings import Finding, Severity
 
 Check = Callable[[Assessment], Iterable[Finding]]

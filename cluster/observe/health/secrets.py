@@ -15,8 +15,8 @@ from msgspec.structs import replace
 
 from cluster.observe.health.statements import info_finding, sorted_nodes
 from cluster.observe.state.nodes.agreement import MemberViews, NodeGroups
-from cluster.observe.view.format import joined, singular_or_plural, with_verb
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.util.grammar import joined, singular_or_plural, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 

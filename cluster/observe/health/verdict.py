@@ -31,17 +31,8 @@ from cluster.observe.health.statements import info_finding, long_text, short_tex
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.nodes.node_states import node_state
 from cluster.observe.state.system import FIRST_POLLS_US, first_poll_at, is_inspected, traits_of
-from cluster.observe.view.format import (
-    FindingSpan,
-    StatusLine,
-    counted,
-    duration,
-    join_spaced,
-    joined,
-    singular_or_plural,
-    with_verb,
-)
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.status_line import FindingSpan, StatusLine
 from cluster.observe.wording.finding_text import (
     Wording,
     as_listed,
@@ -49,7 +40,9 @@ from cluster.observe.wording.finding_text import (
     uncapitalize,
     wordings_with_cause,
 )
+from cluster.util.grammar import counted, join_spaced, joined, singular_or_plural, with_verb
 from cluster.util.memo import IdentityCache
+from cluster.util.quantities import duration
 from cluster.util.text_width import text_width
 from cluster.values.key_requests import Quorums
 from cluster.values.observer.findings import Finding

@@ -21,8 +21,8 @@ from cluster.client.network.routing import current_route
 from cluster.config import TimeUs
 from cluster.observe.polling.poll import Poll
 from cluster.observe.view.certificates import EXPIRES_SOON_S, expired_finding, expiring_caveat
-from cluster.observe.view.format import joined
 from cluster.runtime.tasks import cancel_and_wait
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Caveat
 from cluster.values.observer.findings import Finding

@@ -10,7 +10,7 @@ from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.polling.poll import PolledNode, reported_states
 from cluster.observe.polling.poller import Endpoint, Reply
-from cluster.observe.view.format import with_verb
+from cluster.util.grammar import with_verb
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.observer.findings import OUT_OF_REACH, Finding
 

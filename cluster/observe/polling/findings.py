@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.config import TimeUs
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import Address, NodeId
 from cluster.values.observer.findings import Finding
 

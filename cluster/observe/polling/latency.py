@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from cluster.observe.polling.findings import without_second_cause
 from cluster.observe.polling.poll import Poll
-from cluster.observe.view.format import joined, singular_or_plural, with_verb
+from cluster.util.grammar import joined, singular_or_plural, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 

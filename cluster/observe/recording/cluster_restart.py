@@ -31,7 +31,7 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import MemberChanged, NodeStarted, PulseReported, SnapshotTaken
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.recording.failed_requests import JOINING_US
-from cluster.observe.view.format import with_verb
+from cluster.util.grammar import with_verb
 from cluster.values.members import Claim, MemberState, NodeId
 
 LOST_HISTORY: Final = (

@@ -20,8 +20,8 @@ from cluster.observe.recording.rec_format import (
 )
 from cluster.observe.recording.scan import RecordReader, ScanResult, lost_facts_chunk, scan_records
 from cluster.observe.recording.writer import Writer, create_locked_file
-from cluster.observe.view.format import counted
 from cluster.util.atomic_files import replace_atomically
+from cluster.util.grammar import counted
 
 COPIES_MAX: Final = 1_000
 """Limit on the backups of one damaged file, named `x.rec.damaged`, `x.rec.damaged-2` and so on."""

@@ -34,8 +34,8 @@ from cluster.observe.recording.rec_format import (
     decode_body,
     encode_footer,
 )
-from cluster.observe.view.format import counted
 from cluster.observe.view.model import OBSERVER
+from cluster.util.grammar import counted
 
 CHUNK_COUNT_MAX: Final = 100_000
 """Maximum number of facts in a chunk. A chunk with a higher count is treated as damaged."""

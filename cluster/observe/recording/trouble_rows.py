@@ -31,9 +31,9 @@ from cluster.observe.recording.unstable_periods import UnstablePeriod
 from cluster.observe.state.incident_accounts import account_of
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import capitalized, joined
 from cluster.observe.view.trouble import TroubleList, TroubleRow
 from cluster.observe.wording.incident_summary import fault_label, timeless_headline
+from cluster.util.grammar import capitalized, joined
 
 GAP_US: Final = 3 * SECOND
 """Microseconds between two problems that can still belong to one failure."""

@@ -25,8 +25,8 @@ from cluster.observe.state.nodes.stability import (
     unstable_periods,
     with_early_end,
 )
-from cluster.observe.view.format import counted
 from cluster.observe.view.model import ClusterView
+from cluster.util.grammar import counted
 from cluster.values.link_evidence import GAP_US
 from cluster.values.members import NodeId
 

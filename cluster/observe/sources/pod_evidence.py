@@ -15,7 +15,7 @@ from cluster.observe.polling.poll import Poll, PolledNode
 from cluster.observe.state.nodes.pods import POD_PENDING, POD_TERMINATING
 from cluster.observe.tunnels.kubernetes import KubernetesTunnel
 from cluster.observe.tunnels.pods import Pod
-from cluster.observe.view.format import singular_or_plural, with_verb
+from cluster.util.grammar import singular_or_plural, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Location
 from cluster.values.observer.findings import Finding

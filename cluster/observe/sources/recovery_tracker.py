@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.polling.poll import Poll, reported_states
 from cluster.observe.sources.sanitize import sanitize_recovery_stage
-from cluster.observe.view.format import joined
 from cluster.observe.view.rooms import RECOVERIES_MAX
+from cluster.util.grammar import joined
 from cluster.values.members import NOBODY, MemberState, NodeId, natural_sort_key
 from cluster.values.observer.observed import NamedProcess, NodeRecovery, ProcessMove, RecoveryStage
 

@@ -17,8 +17,8 @@ from cluster.observe.rings.ring_ranges import owners_of, range_index_at, range_l
 from cluster.observe.state.data.coverage import is_serving
 from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
 from cluster.observe.state.system import causes_by_node, traits_of
-from cluster.observe.view.format import counted, joined
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.util.grammar import counted, joined
 from cluster.util.memo import IdentityCache
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.observer.findings import ROUTE_FAILED

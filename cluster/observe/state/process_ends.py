@@ -13,8 +13,8 @@ from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
 from cluster.observe.view.application import ProcessLife, ProcessName, TrackedMessage
-from cluster.observe.view.format import joined
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.util.grammar import joined
 from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId
 

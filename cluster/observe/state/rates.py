@@ -20,10 +20,10 @@ from typing import Final, Literal
 from cluster.config import SECOND
 from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.view.clients import WriteSample
-from cluster.observe.view.format import LATENCY_MIN_US, latency, short_number
 from cluster.observe.view.model import ClusterView, NodeView, Sample
 from cluster.observe.view.series import Series, Slot, TimeSlots, node_slots, per_second, slots_of
 from cluster.util.memo import IdentityCache
+from cluster.util.quantities import LATENCY_MIN_US, latency, short_number
 from cluster.values.snapshot import (
     RECENT_US,
     DurationBuckets,

@@ -23,10 +23,10 @@ from cluster.observe.state.nodes.keepers import drained_members, possible_holder
 from cluster.observe.state.nodes.pods import with_terminations
 from cluster.observe.state.nodes.service import drain_of
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import counted, joined
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.protocol.store.access import Partitions
 from cluster.protocol.store.ring import partition_of
+from cluster.util.grammar import counted, joined
 from cluster.util.memo import IdentityCache
 from cluster.values.members import NOBODY, NodeId, natural_sort_key
 from cluster.values.observer.evidence import (

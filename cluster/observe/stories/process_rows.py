@@ -12,7 +12,7 @@ from cluster.facts.observer import MessagesObserved
 from cluster.observe.state.process_ends import ProcessEnd, short_node_name
 from cluster.observe.stories.sequence_row import RowKind, RowShape, SequenceRow
 from cluster.observe.view.application import TrackedMessage
-from cluster.observe.view.format import duration, format_bytes, latency
+from cluster.util.quantities import duration, format_bytes, latency
 from cluster.values.members import NodeId
 from cluster.values.observer.process_messages import AUDIT, MessageKind, ProcessMessage
 

@@ -70,11 +70,12 @@ from cluster.observe.stories.story import (
     failure_reason,
     operation_kind,
 )
-from cluster.observe.view.format import LATENCY_MIN_US, capitalized, counted, joined, latency
 from cluster.observe.view.key_operation import KeyOperation, describe_missed_write
 from cluster.observe.view.message_rates import message_family_of
 from cluster.observe.view.model import ClusterView
+from cluster.util.grammar import capitalized, counted, joined
 from cluster.util.memo import IdentityCache
+from cluster.util.quantities import LATENCY_MIN_US, latency
 from cluster.values.faults import Fault
 from cluster.values.key_names import is_about_key, key_label
 from cluster.values.members import Claim, MemberState, NodeId

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from cluster.observe.view.application import ApplicationView
-from cluster.observe.view.format import duration
 from cluster.util.memo import IdentityCache
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from cluster.values.observer.process_messages import AUDIT, LinkMode, MessageKind, ProcessMessage
 

@@ -8,8 +8,8 @@ from typing import Final
 
 from cluster.observe.tunnels.options import HostPort, parse_host_port
 from cluster.observe.tunnels.tunnel import Tunnel
-from cluster.observe.view.format import capitalized, joined
 from cluster.util.errors import ErrorText
+from cluster.util.grammar import capitalized, joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import OUT_OF_REACH, ROUTE_FAILED, Finding
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Final
 
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Caveat
 from cluster.values.observer.findings import Finding

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 

@@ -8,9 +8,9 @@ from typing import Final, Literal, NamedTuple, Protocol
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from cluster.observe.view.format import capitalized, counted, joined
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.own_writes import WriteFate
+from cluster.util.grammar import capitalized, counted, joined
 from cluster.util.text_width import clip, text_width
 from cluster.values.key_names import escape_key
 from cluster.values.key_requests import KeyRequest

@@ -18,9 +18,10 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import SplitSides
 from cluster.config import TimeUs
-from cluster.observe.view.format import Tone, capitalized, joined, singular_or_plural
 from cluster.observe.view.model import LAB, OBSERVER, ClusterView, EventLine
+from cluster.observe.view.status_line import Tone
 from cluster.observe.wording.event_wordings import WORDINGS
+from cluster.util.grammar import capitalized, joined, singular_or_plural
 from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId, natural_sort_key
 

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from cluster.observe.view.format import counted, join_spaced, singular_or_plural
 from cluster.observe.view.model import EventLine
+from cluster.util.grammar import counted, join_spaced, singular_or_plural
 from cluster.values.members import NodeId, natural_sort_key
 
 

@@ -8,7 +8,8 @@ from typing import Final, Protocol
 
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from cluster.observe.state.nodes.node_states import NodeState
-from cluster.observe.view.format import capitalized, counted, duration, joined
+from cluster.util.grammar import capitalized, counted, joined
+from cluster.util.quantities import duration
 from cluster.values.faults import FAULTS
 from cluster.values.members import STOPPED, NodeId
 

@@ -7,8 +7,9 @@ from collections.abc import Sequence
 from cluster.analysis.incidents.model import Incident
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.node_states import node_states
-from cluster.observe.view.format import duration, joined
 from cluster.observe.view.model import ClusterView
+from cluster.util.grammar import joined
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 
 

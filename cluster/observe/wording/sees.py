@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from cluster.values.members import STOPPED, MemberState
 
 ALL_ALIVE: Final = ("all alive", "all up")

@@ -8,8 +8,8 @@ from cluster.config import TEACHING_PARTITIONS, RingConfig
 from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import counted, with_verb
 from cluster.observe.view.model import ClusterView
+from cluster.util.grammar import counted, with_verb
 from cluster.values.members import NodeId
 
 

@@ -10,7 +10,7 @@ from cluster.analysis.incidents.model import (
     IncidentStage,
     StageName,
 )
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 
 DeclaredTitles = Sequence[tuple[str, str]]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from cluster.observe.view.format import joined, with_verb
 from cluster.observe.view.trouble import TroubleList
+from cluster.util.grammar import joined, with_verb
 
 UNCOUNTED_REQUESTS: Final = "Requests that were sent to a stopped node aren't counted."
 

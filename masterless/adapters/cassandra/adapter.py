@@ -34,8 +34,9 @@ from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.passwords import Password
 from cluster.observe.polling.poll import NO_ADDRESS, DetailRow, Poll, PolledNode, PolledState
 from cluster.observe.polling.poller import Endpoint, Peer, Schedule
-from cluster.observe.view.format import format_bytes, joined
 from cluster.runtime import clock
+from cluster.util.grammar import joined
+from cluster.util.quantities import format_bytes
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.observer.evidence import Evidence
 from cluster.values.observer.observed import PeerTraffic, RingLayout

@@ -18,7 +18,7 @@ from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import group_pairs, separate_failures, sort_nodes
 from cluster.observe.polling.poller import SlowQueryError
 from cluster.observe.rings.ring_ranges import DegradedRanges, degraded_ranges
-from cluster.observe.view.format import counted, joined, with_verb
+from cluster.util.grammar import counted, joined, with_verb
 from cluster.util.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding

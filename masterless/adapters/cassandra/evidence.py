@@ -12,7 +12,7 @@ from typing import Final
 
 from cluster.observe.polling.checks import quorum_size
 from cluster.observe.polling.grouping import sort_nodes
-from cluster.observe.view.format import joined, with_verb
+from cluster.util.grammar import joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Caveat, Evidence, Replica, Requirement
 from cluster.values.observer.observed import SkippedCheck

@@ -10,8 +10,9 @@ from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import group_pairs, sort_nodes
 from cluster.observe.rings.ring_ranges import ownership_fractions
-from cluster.observe.view.format import counted, duration, joined, with_verb
+from cluster.util.grammar import counted, joined, with_verb
 from cluster.util.percentages import format_percent
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.cassandra import streams

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from cluster.config import SECOND, TimeUs
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import sort_nodes
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.observer.observed import SkippedCheck

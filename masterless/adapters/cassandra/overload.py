@@ -19,7 +19,7 @@ from typing import Final
 
 from cluster.config import TimeUs
 from cluster.observe.polling.diagnoses import Diagnosis
-from cluster.observe.view.format import counted, joined, with_verb
+from cluster.util.grammar import counted, joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.cassandra.replies import InternodeInboundRow, NodeReport

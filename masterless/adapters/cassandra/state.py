@@ -13,7 +13,7 @@ from cluster.observe.polling.checks import quorum_size
 from cluster.observe.polling.errors import PollError
 from cluster.observe.polling.grouping import merge_overlapping, sort_nodes
 from cluster.observe.rings.ring_ranges import degraded_ranges
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observer.observed import RingLayout
 from masterless.adapters.cassandra.placement import ANY_DC, FactorsByDc, compute_ring_layout

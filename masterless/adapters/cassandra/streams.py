@@ -13,7 +13,8 @@ from typing import Final
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import without_second_cause
 from cluster.observe.polling.grouping import sort_nodes
-from cluster.observe.view.format import duration, format_bytes, joined, with_verb
+from cluster.util.grammar import joined, with_verb
+from cluster.util.quantities import duration, format_bytes
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import OUT_OF_REACH, Finding
 from masterless.adapters.cassandra.replies import (

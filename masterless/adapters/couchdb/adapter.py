@@ -34,8 +34,8 @@ from cluster.observe.polling.grouping import sort_nodes
 from cluster.observe.polling.passwords import Password
 from cluster.observe.polling.poll import DetailRow, Poll, PolledNode, PolledState
 from cluster.observe.polling.poller import Endpoint, Peer, Schedule
-from cluster.observe.view.format import joined
 from cluster.runtime import clock
+from cluster.util.grammar import joined
 from cluster.values.members import Address, MemberState, NodeId, natural_sort_key
 from cluster.values.observer.evidence import Evidence
 from cluster.values.observer.observed import SkippedCheck

@@ -17,7 +17,7 @@ from urllib.parse import quote
 from msgspec.structs import replace
 
 from cluster.observe.polling.grouping import sort_nodes
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.couchdb.availability import Severity, find_replica_shortage

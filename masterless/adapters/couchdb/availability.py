@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.grouping import group_pairs, separate_failures, sort_nodes
 from cluster.observe.rings.ring_ranges import degraded_ranges
-from cluster.observe.view.format import counted, joined, with_verb
+from cluster.util.grammar import counted, joined, with_verb
 from cluster.util.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import AlarmCode, Finding

@@ -15,7 +15,7 @@ from cluster.observe.polling.checks import SETTLE_US
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding, connected_components
 from cluster.observe.polling.grouping import sort_nodes
-from cluster.observe.view.format import counted, joined, with_verb
+from cluster.util.grammar import counted, joined, with_verb
 from cluster.values.observer.findings import Finding
 from masterless.adapters.couchdb.availability import (
     Severity,

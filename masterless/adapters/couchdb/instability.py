@@ -14,7 +14,7 @@ from typing import Final
 from cluster.config import TimeUs
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.grouping import sort_nodes
-from cluster.observe.view.format import counted, joined
+from cluster.util.grammar import counted, joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.couchdb.cluster_state import ClusterState

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final
 
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from masterless.adapters.couchdb.shard_maps import database_sort_key
 
 RINGS_MAX: Final = 32

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from cluster.observe.polling.diagnoses import Diagnosis
-from cluster.observe.view.format import with_verb
+from cluster.util.grammar import with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import BOOTING, OUT_OF_REACH, Finding
 from masterless.adapters.erlang.dist.handshake import ErlangError

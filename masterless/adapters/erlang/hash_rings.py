@@ -24,7 +24,7 @@ from contextlib import suppress
 from typing import Final
 
 from cluster.observe.polling.diagnoses import Diagnosis
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.erlang.commands import ShellSyntax

@@ -14,7 +14,7 @@ from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.options import LOOPBACK
 from cluster.lab.lab_facts import LabError
 from cluster.observe.polling.poll import Poll, PolledNode
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL, VERSION_LABEL, SystemTraits

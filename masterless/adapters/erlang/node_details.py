@@ -11,7 +11,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.observe.view.format import counted, format_bytes
+from cluster.util.grammar import counted
+from cluster.util.quantities import format_bytes
 from cluster.values.members import NodeId
 from cluster.values.observer.observed import SkippedCheck
 from cluster.values.snapshot import ProcessRow, RunningApplication

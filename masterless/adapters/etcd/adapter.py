@@ -41,10 +41,10 @@ from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.polling.passwords import Password
 from cluster.observe.polling.poll import DetailRow, Poll, PolledNode, PolledState
 from cluster.observe.polling.poller import LOOPBACK, Endpoint, Peer, Schedule
-from cluster.observe.view.format import duration, format_bytes
 from cluster.observe.view.hang_step import CHECK_HUNG_SERVER
 from cluster.runtime import clock
 from cluster.runtime.tasks import cancel_and_wait
+from cluster.util.quantities import duration, format_bytes
 from cluster.values.members import NOBODY, Address, MemberState, NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.observer.observed import SkippedCheck

@@ -14,7 +14,7 @@ from cluster.observe.polling.certificates import (
 )
 from cluster.observe.polling.poll import Poll
 from cluster.observe.polling.poller import LOOPBACK
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Caveat
 from masterless.adapters.etcd.health.poll_result import PollResult

@@ -20,7 +20,7 @@ from cluster.observe.polling.errors import (
     describe_os_error,
     untrusted_certificate_advice,
 )
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from cluster.util.input_limits import InputLimitError
 from cluster.values.members import Address
 from masterless.adapters.redis.connection import ErrorReply

@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.observe.polling.addresses import format_address
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.moved import MovedMember, describe_moves, reached_ip

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.observe.polling.diagnoses import Diagnosis
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 

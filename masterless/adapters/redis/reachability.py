@@ -18,7 +18,7 @@ from cluster.observe.polling.checks import unreachable_members_finding
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.errors import PollError
 from cluster.observe.polling.poller import Endpoint
-from cluster.observe.view.format import joined, with_verb
+from cluster.util.grammar import joined, with_verb
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.observer.findings import OUT_OF_REACH, Finding
 from cluster.values.observer.observed import SkippedCheck

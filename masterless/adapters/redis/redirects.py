@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import MemberState, NodeId
 from masterless.adapters.client_addresses import (
     SHARED_ADDRESS,

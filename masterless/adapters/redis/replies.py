@@ -18,7 +18,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.observe.polling.poll import DetailRow
-from cluster.observe.view.format import format_bytes
+from cluster.util.quantities import format_bytes
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
 

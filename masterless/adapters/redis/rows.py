@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.observe.polling.poll import DetailRow, PolledNode, PolledState
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import MOVES_PREFIX, FollowedMaster, RingTable
 from masterless.adapters.redis.client import RedisServer

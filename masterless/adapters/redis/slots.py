@@ -10,7 +10,7 @@ from itertools import groupby
 from typing import Final, Literal, NamedTuple
 
 from cluster.observe.polling.grouping import separate_failures
-from cluster.observe.view.format import capitalized
+from cluster.util.grammar import capitalized
 from cluster.values.members import MemberState, NodeId
 from masterless.adapters.redis.replies import (
     SLOTS,

@@ -20,8 +20,8 @@ from cluster.observe.polling.errors import UNRESPONSIVE, PollError
 from cluster.observe.polling.findings import connected_components
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.polling.poll import PolledNode, PolledState
-from cluster.observe.view.format import capitalized, joined
 from cluster.runtime.network.addresses import is_wildcard
+from cluster.util.grammar import capitalized, joined
 from cluster.values.members import NOBODY, Address, MemberState, NodeId
 from cluster.values.observer.findings import OUT_OF_REACH, Finding
 from masterless.adapters.moved import MovedMember, describe_moves

@@ -17,7 +17,7 @@ from typing import Final, Literal, NamedTuple
 
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.poll import PolledNode
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.serf.replies import printable_name

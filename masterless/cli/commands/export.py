@@ -115,7 +115,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> ExitStat
     from time import localtime
 
     from cluster.observe.recording.timeline import has_state_to_draw
-    from cluster.observe.view.format import format_bytes
+    from cluster.util.quantities import format_bytes
     from cluster.values.members import NodeId
     from masterless.cli.progress import ProgressBar
     from tui.dashboard.saving import export_permissions

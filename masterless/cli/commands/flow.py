@@ -252,7 +252,7 @@ def _stop_pipeline(args: argparse.Namespace) -> ExitStatus:
     from urllib.parse import quote
 
     from cluster.observe.state.nodes.missed_nodes import MissedNodes
-    from cluster.observe.view.format import counted
+    from cluster.util.grammar import counted
     from masterless.cli.text.flow import (
         count_queued_items,
         merge_pipeline_reports,

@@ -244,7 +244,7 @@ def _accept_loss(args: argparse.Namespace) -> ExitStatus:
     """Show the cluster's losses, ask for confirmation and accept them on the running nodes."""
     from cluster.observe.state.assessment import assess
     from cluster.observe.state.nodes.missed_nodes import MissedNodes, has_no_process, unread_members
-    from cluster.observe.view.format import joined
+    from cluster.util.grammar import joined
     from masterless.cli.text.json_text import to_json
     from masterless.cli.text.partitions import format_loss_preview, loss_preview, loss_reporters
 

@@ -13,9 +13,10 @@ from typing import Final, NamedTuple
 
 from cluster.experiments.compare.results import Comparison
 from cluster.experiments.pairs.model import PAIRS, ExperimentRecord
-from cluster.observe.view.format import counted, format_bytes
 from cluster.observe.view.model import ClusterView
+from cluster.util.grammar import counted
 from cluster.util.output_files import export_kind
+from cluster.util.quantities import format_bytes
 from masterless.cli.errors import EXIT_FAILURE, CommandError
 from masterless.cli.output import warn
 from tui.dashboard.saving import write_output

@@ -26,11 +26,11 @@ from cluster.observe.sources.live import FactSink, LiveSource, now_us, with_acce
 from cluster.observe.sources.own_clusters import ClusterListing, OwnCluster, with_launcher
 from cluster.observe.sources.polled import ExternalClusterSource, open_fact_source
 from cluster.observe.state.observed import time_to_display
-from cluster.observe.view.format import counted
 from cluster.observe.view.model import ClusterView
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.util.errors import ExitStatus
 from cluster.util.glyphs import GlyphSet
+from cluster.util.grammar import counted
 from cluster.values.fault_actions import FaultRequest, resolve_toggle
 from cluster.values.members import Address
 from masterless.cli.change_log import ChangeLog

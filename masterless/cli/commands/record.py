@@ -15,9 +15,10 @@ from cluster.observe.sources.followed_demo import next_phase
 from cluster.observe.sources.live import LiveSource, now_us
 from cluster.observe.sources.own_clusters import LaunchCommand, own_cluster_of
 from cluster.observe.sources.polled import ExternalClusterSource, open_fact_source
-from cluster.observe.view.format import counted, format_bytes, format_stopwatch
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.util.errors import ExitStatus
+from cluster.util.grammar import counted
+from cluster.util.quantities import format_bytes, format_stopwatch
 from cluster.util.shell_words import quote_path
 from masterless.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError
 from masterless.cli.output import say, warn

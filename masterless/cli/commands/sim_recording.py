@@ -140,7 +140,7 @@ def parse_planned_fault(
     requested: PlannedFault, known_nodes: Iterable[str], *, has_master: bool = False
 ) -> FaultAction:
     """Parse a fault, given the names of the nodes. Raises `CommandError` if it is invalid."""
-    from cluster.observe.view.format import capitalized
+    from cluster.util.grammar import capitalized
     from cluster.values.fault_actions import InvalidFaultError
     from masterless.cli.commands.injected_faults import parse_injected_fault
 

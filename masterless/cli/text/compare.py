@@ -28,8 +28,8 @@ from cluster.experiments.pairs.model import (
     ExperimentRecord,
     Metric,
 )
-from cluster.observe.view.format import number
 from cluster.util.percentages import format_percent
+from cluster.util.quantities import number
 from tui.draw.axis import TimeAxis
 from tui.explain.compare_conclusion import outage_text
 from tui.pictures.outcome_strip import outcome_symbol, strip_of_buckets

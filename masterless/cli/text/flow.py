@@ -11,9 +11,10 @@ from itertools import pairwise
 from typing import Any, Final
 
 from cluster.client.failure_table import UNREACHABLE_FOR_PEERS
-from cluster.observe.view.format import counted, duration, with_verb
 from cluster.observe.wording.event_log import WAYS
 from cluster.observe.wording.layout import wrap_lines
+from cluster.util.grammar import counted, with_verb
+from cluster.util.quantities import duration
 from cluster.util.text_width import pad_to_width, text_width
 from tui.draw.sparkline import sparkline_text
 

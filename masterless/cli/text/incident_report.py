@@ -35,8 +35,8 @@ from cluster.observe.state.incident_accounts import NOT_MEASURED, account_of
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.state.system import engine_info, traits_of
 from cluster.observe.view.episodes.model import episode_id_of
-from cluster.observe.view.format import counted, duration, joined, log_source_label, with_verb
 from cluster.observe.view.model import EventLine
+from cluster.observe.view.node_labels import log_source_label
 from cluster.observe.view.trouble import TroubleRow
 from cluster.observe.wording.finding_text import uncapitalize
 from cluster.observe.wording.incident_summary import (
@@ -48,6 +48,8 @@ from cluster.observe.wording.incident_summary import (
 )
 from cluster.observe.wording.layout import wrap_lines
 from cluster.observe.wording.stage_text import stage_title
+from cluster.util.grammar import counted, joined, with_verb
+from cluster.util.quantities import duration
 from cluster.values.observer.findings import UNRELIABLE_LINKS
 from masterless.cli.text.pictures import WIDTH, stage_as_text, text_scene
 from tui.explain.stage_pictures import stage_picture

@@ -46,7 +46,6 @@ from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.episodes.model import EpisodeId, episode_id_of
-from cluster.observe.view.format import counted, duration, joined
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.trouble import TroubleKind, TroubleList
 from cluster.observe.wording.incident_summary import (
@@ -59,6 +58,8 @@ from cluster.observe.wording.layout import format_table, format_time
 from cluster.observe.wording.older_failures import absent_without_incident, older_failure_texts
 from cluster.observe.wording.stage_text import DeclaredTitles, describe_stage_blocker, stage_title
 from cluster.observe.wording.trouble_list import UNCOUNTED_REQUESTS, coverage_texts
+from cluster.util.grammar import counted, joined
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from masterless.cli.cluster_queries import FailureHistory, ViewAndTime
 from masterless.cli.text.incident_report import REPEATS_MIN, displayed_stages

@@ -12,7 +12,7 @@ from cluster.client.failure_table import (
     has_responded,
 )
 from cluster.client.results import KeyList
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from cluster.values.key_names import escape_stored_key
 
 

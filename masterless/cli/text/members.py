@@ -11,9 +11,9 @@ from cluster.observe.state.observed import (
     member_state_in_group,
     nodes_of_group,
 )
-from cluster.observe.view.format import joined
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.layout import format_table
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 
 _OBSERVER_HEADING: Final = "seen by"

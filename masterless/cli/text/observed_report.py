@@ -21,9 +21,10 @@ from cluster.observe.state.observed import (
     ring_availability,
 )
 from cluster.observe.state.requirements import outdated_replicas
-from cluster.observe.view.format import counted, format_bytes, joined
 from cluster.observe.view.model import ClusterView
+from cluster.util.grammar import counted, joined
 from cluster.util.percentages import format_percent
+from cluster.util.quantities import format_bytes
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observer.observed import NodeRecovery, ObservedGroup, ObservedRing, StageState
 

@@ -23,13 +23,13 @@ from cluster.observe.state.nodes.keepers import (
 )
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.state.nodes.service import is_waiting_to_join
-from cluster.observe.view.format import counted, joined, with_verb
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.wording.commands import any_address, own_command
 from cluster.observe.wording.layout import format_table
 from cluster.protocol.membership.departures import reason_to_stay
 from cluster.protocol.membership.founders import permanent_member_error
 from cluster.protocol.store.ring import PlanError, Ring, RingPlan, build_ring, plan_ring_change
+from cluster.util.grammar import counted, joined, with_verb
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import DrainRow, TransferRow
 

@@ -27,11 +27,11 @@ from cluster.observe.state.observed import (
     ring_availability,
 )
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import counted
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.layout import format_table
 from cluster.observe.wording.small_rings import no_partitions_text
 from cluster.protocol.store.ring import key_hash, partition_of
+from cluster.util.grammar import counted
 from cluster.util.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.observer.observed import ObservedRing

@@ -14,9 +14,9 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from cluster.observe.view.format import counted, joined, with_verb
 from cluster.observe.wording.layout import format_table
 from cluster.runtime.http_api.routes_rooms import FencingTokenJson, RoomJson, RoomListJson
+from cluster.util.grammar import counted, joined, with_verb
 from cluster.util.input_limits import parse_json
 from cluster.util.undecodable import UNDECODABLE
 from cluster.values.members import NodeId

@@ -19,8 +19,8 @@ from cluster.observe.health.restarts import serves_despite_failures
 from cluster.observe.health.verdict import finding_age_text, verdict
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.state.observed import skipped_text
-from cluster.observe.view.format import FindingSpan, StatusLine, counted, joined
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.status_line import FindingSpan, StatusLine
 from cluster.observe.wording.finding_text import as_listed, describe_finding, uncapitalize
 from cluster.observe.wording.layout import (
     format_table,
@@ -29,6 +29,7 @@ from cluster.observe.wording.layout import (
     wrap_lines,
 )
 from cluster.observe.wording.small_rings import no_partitions_text
+from cluster.util.grammar import counted, joined
 from cluster.util.percentages import format_percent
 from cluster.util.text_width import text_width
 from cluster.values.members import STOPPED

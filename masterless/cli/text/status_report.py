@@ -42,8 +42,9 @@ from cluster.observe.state.nodes.node_states import NOT_READY, NodeState, node_s
 from cluster.observe.state.nodes.pods import terminating_nodes
 from cluster.observe.state.requirements import fault_tolerance, unmet_requirements
 from cluster.observe.state.system import engine_info, reports_metric, traits_of, unready_nodes
-from cluster.observe.view.format import abbreviate_names, joined
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.observe.view.node_labels import abbreviate_names
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Evidence, RequirementKind
 from cluster.values.observer.findings import Finding, Severity

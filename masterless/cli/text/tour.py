@@ -15,12 +15,12 @@ from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.recording.stage_moments import walked_stages
 from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
 from cluster.observe.view.episodes.model import OBSERVATION_US, EpisodeId, episode_id_of
-from cluster.observe.view.format import counted, joined
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.incident_summary import fault_label
 from cluster.observe.wording.layout import wrap_lines
 from cluster.observe.wording.stage_text import stage_title
 from cluster.util.glyphs import SETS, GlyphSet, convert_for_glyph_set
+from cluster.util.grammar import counted, joined
 from cluster.values.fault_actions import FaultAction
 from masterless.cli.text.pictures import (
     WIDTH,

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.observe.details.short_values import shortened
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from cluster.values.replicas import TOMBSTONE
 from masterless.site.pictures.client_drawing import draw_client
 from masterless.site.pictures.geometry import (

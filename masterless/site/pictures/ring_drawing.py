@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from cluster.observe.view.format import counted, joined
+from cluster.util.grammar import counted, joined
 from cluster.util.text_width import text_width
 from cluster.values.members import NodeId
 from masterless.site.pictures.geometry import (

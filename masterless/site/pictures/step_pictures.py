@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from cluster.observe.view.format import capitalized
+from cluster.util.grammar import capitalized
 from masterless.site.page_app import page_diagram
 from masterless.site.pictures.arrows import with_story_arrows
 from masterless.site.pictures.figures import Row, designs_figure, table_figure

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.observe.stories.process_rows import message_row, note_row
 from cluster.observe.stories.sequence import SequenceDiagram, SequenceRow
 from cluster.observe.view.application import TrackedMessage
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from cluster.values.members import NodeId
 from cluster.values.observer.process_messages import ProcessMessage
 from talk.pictures.bars import Bar

@@ -7,8 +7,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.observe.view.format import counted, format_stopwatch
 from cluster.util.glyphs import GlyphSet
+from cluster.util.grammar import counted
+from cluster.util.quantities import format_stopwatch
 from cluster.util.text_width import pad_to_width, text_width
 from talk.deck.notes import split_speech_and_key_presses
 from talk.presenter.key_presses import KEY_ROLE, wrap_note

@@ -26,7 +26,6 @@ from cluster.observe.sources.copy_poller import LOCAL_INTERVAL_S, REQUEST_TIMEOU
 from cluster.observe.sources.demo import DemoSource, send_request
 from cluster.observe.sources.live import LiveSource
 from cluster.observe.sources.own_clusters import ClusterListing
-from cluster.observe.view.format import counted
 from cluster.observe.view.key_inspection import KeyCopy
 from cluster.observe.view.key_operation import KeyOperation, describe_operation, pending_operation
 from cluster.observe.view.model import ClusterView, NodeView
@@ -34,6 +33,7 @@ from cluster.runtime import clock
 from cluster.runtime.http_api.http_client import HttpApiClient, HttpApiError
 from cluster.runtime.tasks import cancel_and_wait
 from cluster.sim.stepping.gate import ActionSummary
+from cluster.util.grammar import counted
 from cluster.values.action_history import ActionHistory
 from cluster.values.fault_actions import FaultAction, FaultRequest
 from cluster.values.hot_key import NO_CLIENTS, HotKey, parse_hot_key

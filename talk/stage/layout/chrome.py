@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.observe.view.format import format_stopwatch
+from cluster.util.quantities import format_stopwatch
 from cluster.util.text_width import text_width
 from talk.deck.model import Slide, StyledRun
 from talk.pictures.slide import BEAM_LABEL, MODEL_LABEL, is_replay

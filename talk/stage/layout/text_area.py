@@ -8,7 +8,7 @@ from __future__ import annotations
 from math import ceil
 from typing import Final
 
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from talk.stage.layout.lines import Line, Span, blank_lines, centred, plain_text
 from tui.draw.frame import CellStyle
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import re
 
-from cluster.observe.view.format import StatusLine
+from cluster.observe.view.status_line import StatusLine
 from cluster.values.observer.findings import Finding
 
 

@@ -8,8 +8,8 @@ import masterless
 from cluster.config import DEMO, LAN, Config
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.verdict import brief_verdict, verdict
-from cluster.observe.view.format import duration
 from cluster.protocol.node_problems import knows_of_alarm
+from cluster.util.quantities import duration
 from tests.system.truth.drill.cluster import DrillCluster, Vantage
 from tests.system.truth.judges.advice_checks import advice_errors, printed_actions
 from tests.system.truth.runs.late_observer import Schedule

@@ -7,8 +7,8 @@ import re
 import pytest
 
 from cluster.config import SECOND
-from cluster.observe.view.format import duration
 from cluster.protocol.inputs import FaultChanged
+from cluster.util.quantities import duration
 from masterless.cli.text.incidents import (
     build_incidents_document,
     history_of_running_nodes,

@@ -13,8 +13,8 @@ from cluster.facts.observer import ServiceObserved, WindowClosed
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.observed import ROUTE_FAILED
-from cluster.observe.view.format import duration
 from cluster.observe.view.model import OBSERVER
+from cluster.util.quantities import duration
 from cluster.values.observer.findings import Finding
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tui.draw.frame import Frame, style_by_id

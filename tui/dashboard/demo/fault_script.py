@@ -20,10 +20,10 @@ from cluster.observe.sources.master_alias import MasterAlias
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.incident_accounts import incident_accounts, unresolved_incidents
 from cluster.observe.view.episodes.model import EpisodeId
-from cluster.observe.view.format import counted
 from cluster.observe.view.model import ClusterView
 from cluster.runtime import clock
 from cluster.util.errors import ExitStatus
+from cluster.util.grammar import counted
 from cluster.values.fault_actions import FaultRequest, InvalidFaultError, requested_fault
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene

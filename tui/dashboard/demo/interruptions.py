@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.fault_actions import FaultAction
 from tui.dashboard.demo.situation import Situation, needed_repairs
 

@@ -11,8 +11,8 @@ from typing import Final
 
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.formation import is_forming
-from cluster.observe.view.format import counted
 from cluster.observe.view.screen_names import TAB_DIGITS, ScreenName
+from cluster.util.grammar import counted
 from tui.dashboard.demo import outcomes
 from tui.dashboard.demo.introduction import WELCOME
 from tui.dashboard.demo.model import Step

@@ -9,8 +9,9 @@ from typing import Final
 from cluster.config import SECOND
 from cluster.observe.state.incident_accounts import IncidentAccount
 from cluster.observe.state.rates import complete_slots, format_rate, saved_and_failed_writes
-from cluster.observe.view.format import capitalized, counted, duration
 from cluster.observe.wording.incident_summary import outage_and_recovery_us, recovery_duration
+from cluster.util.grammar import capitalized, counted
+from cluster.util.quantities import duration
 from tui.dashboard.demo.progress import Run
 from tui.dashboard.demo.situation import needed_repairs
 from tui.explain.stages import recent_incident

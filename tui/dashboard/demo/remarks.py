@@ -8,7 +8,7 @@ from typing import Final
 
 from cluster.config import SECOND
 from cluster.observe.state.assessment import assess
-from cluster.observe.view.format import capitalized, joined, with_verb
+from cluster.util.grammar import capitalized, joined, with_verb
 from tui.dashboard.demo.progress import Progress, Run
 from tui.explain.chapters import cluster_time_us
 from tui.explain.forecast import upcoming_events

@@ -6,8 +6,8 @@ from typing import Final
 
 from cluster.config import SECOND
 from cluster.observe.health.formation import is_forming
-from cluster.observe.view.format import joined
 from cluster.observe.view.screen_names import ScreenName
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from tui.action_names import Action
 from tui.actions.commands import PressKey

@@ -9,7 +9,7 @@ from cluster.observe.details.key_copies import recent_repairs
 from cluster.observe.details.short_values import shortened
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.view.damaged_records import DamagedRecord
-from cluster.observe.view.format import singular_or_plural
+from cluster.util.grammar import singular_or_plural
 from cluster.values.key_names import escape_key, is_about_key
 from cluster.values.members import NodeId
 from cluster.values.replicas import ArrivalKind

@@ -11,7 +11,7 @@ from cluster.observe.details.key_copies import (
 from cluster.observe.state.system import has_left
 from cluster.observe.view.episodes.model import OBSERVATION_US
 from cluster.observe.view.followed_key import PURGING_ARCHITECTURES
-from cluster.observe.view.format import duration
+from cluster.util.quantities import duration
 from cluster.values.replicas import TOMBSTONE
 from tui.explain.caption.moment import (
     Caption,

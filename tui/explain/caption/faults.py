@@ -11,8 +11,8 @@ from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.nodes.liveness import are_running
 from cluster.observe.state.sides import blocked_links
-from cluster.observe.view.format import counted, singular_or_plural
 from cluster.observe.view.model import ClusterView
+from cluster.util.grammar import counted, singular_or_plural
 from cluster.values.fault_amounts import describe_amount
 from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId

@@ -14,9 +14,10 @@ from cluster.observe.state.nodes.diagnoses import ABSENT
 from cluster.observe.state.nodes.liveness import Liveness, liveness
 from cluster.observe.state.nodes.node_states import NodeState, node_states, state_predicate
 from cluster.observe.view.episodes.model import OBSERVATION_US
-from cluster.observe.view.format import Tone, joined, singular_or_plural
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.status_line import Tone
+from cluster.util.grammar import joined, singular_or_plural
 from cluster.values.faults import FAULTS, Fault, FaultKind
 from cluster.values.key_names import escape_key, is_about_key
 from cluster.values.members import NodeId

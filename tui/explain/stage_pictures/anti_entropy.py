@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.view.episodes.model import KeyArrival, Report
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from tui.explain.background import OTHER_CLIENTS
 from tui.explain.caption.moment import Caption, caption
 from tui.explain.meaning import Meaning

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.stories.message_wording import indirect_probe_labels, unanswered_ping_labels
 from cluster.observe.view.episodes.model import Report
-from cluster.observe.view.format import counted, singular_or_plural
+from cluster.util.grammar import counted, singular_or_plural
 from tui.explain.caption.moment import Caption, caption
 from tui.explain.meaning import Meaning
 from tui.explain.stage_pictures.model import Stage, StagePicture

@@ -22,10 +22,10 @@ from cluster.observe.stories.story import (
 )
 from cluster.observe.stories.trace_index import TraceIndex
 from cluster.observe.view.episodes.model import KeyArrival, Report, WriteExample
-from cluster.observe.view.format import counted, singular_or_plural
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.trace import Trace
 from cluster.observe.wording.stage_text import needs_its_replicas
+from cluster.util.grammar import counted, singular_or_plural
 from cluster.util.memo import IdentityCache
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId

@@ -7,8 +7,8 @@ from typing import Final
 
 from cluster.observe.stories.message_wording import indirect_probe_labels, unanswered_ping_labels
 from cluster.observe.view.episodes.link_faults import LinkEpisode, LinkFault, ProbeMessage
-from cluster.observe.view.format import latency
 from cluster.observe.view.model import ClusterView
+from cluster.util.quantities import latency
 from cluster.values.members import NodeId
 from tui.explain.caption.faults import cut_caption, slow_caption
 from tui.explain.caption.moment import Caption

@@ -7,7 +7,7 @@ from functools import partial
 
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.view.episodes.model import Report
-from cluster.observe.view.format import counted, singular_or_plural
+from cluster.util.grammar import counted, singular_or_plural
 from cluster.values.members import NodeId
 from tui.explain.caption.moment import Caption, caption
 from tui.explain.meaning import Meaning

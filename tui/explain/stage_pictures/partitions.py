@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from cluster.observe.view.episodes.model import END, START, EpisodeId, Report
-from cluster.observe.view.format import counted
 from cluster.observe.view.model import ClusterView
+from cluster.util.grammar import counted
 from tui.explain.caption.moment import Caption, caption
 from tui.explain.meaning import ALL_COPIED, Meaning
 from tui.explain.stage_pictures.detection import alive_rows

@@ -7,8 +7,8 @@ from typing import Final
 
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.view.episodes.model import ClusterSnapshot, KeyArrival, Report
-from cluster.observe.view.format import counted
 from cluster.observe.wording.sees import ALL_ALIVE, sees_texts
+from cluster.util.grammar import counted
 from cluster.values.members import NOBODY, MemberState, NodeId
 from tui.explain.background import OTHER_CLIENTS, is_mostly_background
 from tui.explain.caption.moment import Caption, caption, names

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.observe.state.incident_accounts import unresolved_incidents
 from cluster.observe.state.nodes.liveness import has_returned, liveness
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from tui.explain.caption.moment import Caption, caption
 from tui.explain.meaning import Meaning
 from tui.explain.stage_pictures.detection import alive_rows

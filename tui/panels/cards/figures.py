@@ -23,11 +23,12 @@ from cluster.observe.state.rates import (
 )
 from cluster.observe.state.sides import blocked_links
 from cluster.observe.state.system import is_inspected
-from cluster.observe.view.format import counted, short_number
 from cluster.observe.view.model import NodeView
 from cluster.observe.view.screen_names import ScreenName
 from cluster.observe.view.series import operations_per_second, replica_operations_per_second
 from cluster.observe.wording.sees import ALL_ALIVE, sees_texts
+from cluster.util.grammar import counted
+from cluster.util.quantities import short_number
 from cluster.util.text_width import text_width
 from cluster.values.members import ALIVE, DEAD, SUSPECT, MemberState, NodeId
 from tui.draw.frame import Frame, ScreenLink, StyledVariants

@@ -6,8 +6,8 @@ from typing import Final
 
 from cluster.observe.state.masters import architecture_of, master_status_of
 from cluster.observe.state.nodes.node_states import NodeState
-from cluster.observe.view.format import abbreviate_names
 from cluster.observe.view.model import NodeView
+from cluster.observe.view.node_labels import abbreviate_names
 from cluster.util.glyphs import SETS
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import with_labels
 from cluster.observe.view.model import EventLine
+from cluster.observe.view.node_labels import with_labels
 from cluster.observe.wording.event_rows import EventRow, merge_lines_of
 from cluster.observe.wording.event_wordings import brief_texts
 from cluster.util.glyphs import SETS, Glyphs

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.observe.state.process_ends import describe_end, end_variants, ends_during_loss
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
 from tui.explain.filtering import matches_filter

@@ -35,10 +35,11 @@ from cluster.observe.state.observed import (
     ring_to_display,
 )
 from cluster.observe.state.requirements import outdated_replicas
-from cluster.observe.view.format import capitalized, format_bytes, short_number
 from cluster.observe.view.screen_names import ScreenName
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import capitalized
 from cluster.util.percentages import format_percent
+from cluster.util.quantities import format_bytes, short_number
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
 from cluster.values.observer.observed import ObservedRing, RingLayout

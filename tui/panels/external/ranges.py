@@ -18,8 +18,8 @@ from cluster.observe.state.observed import (
     ring_name,
 )
 from cluster.observe.state.requirements import outdated_replicas
-from cluster.observe.view.format import capitalized
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import capitalized
 from cluster.util.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.observer.observed import RingLayout

@@ -26,8 +26,8 @@ from cluster.observe.state.observed import (
     ring_name,
 )
 from cluster.observe.state.requirements import outdated_replicas
-from cluster.observe.view.format import capitalized, counted, joined
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import capitalized, counted, joined
 from cluster.util.percentages import format_percent
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId, natural_sort_key

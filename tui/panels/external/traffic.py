@@ -6,9 +6,10 @@ from collections.abc import Callable
 from typing import Final
 
 from cluster.observe.state.system import engine_info, traits_of
-from cluster.observe.view.format import counted, format_bytes, short_number
 from cluster.observe.view.screen_names import ScreenName
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
+from cluster.util.quantities import format_bytes, short_number
 from cluster.util.text_width import clip
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observer.observed import LinkTraffic

@@ -11,8 +11,9 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
-from cluster.observe.view.format import age, counted, join_spaced
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted, join_spaced
+from cluster.util.quantities import age
 from cluster.util.text_width import text_width
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledText

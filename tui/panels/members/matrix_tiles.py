@@ -16,9 +16,10 @@ from cluster.observe.state.nodes.agreement import (
 from cluster.observe.state.nodes.liveness import announced_stops
 from cluster.observe.state.nodes.member_views import agreeing_peer_counts
 from cluster.observe.state.system import engine_info, has_suspect_state
-from cluster.observe.view.format import abbreviate_name, abbreviate_names, join_spaced
 from cluster.observe.view.model import NodeView
+from cluster.observe.view.node_labels import abbreviate_name, abbreviate_names
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import join_spaced
 from cluster.util.text_width import clip, fitting_suffix, text_width
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledText, StyledVariants

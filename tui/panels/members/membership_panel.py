@@ -16,9 +16,10 @@ from cluster.observe.state.nodes.connection import is_disconnected
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.state.observed import NOT_INSPECTED, is_adapter_detached
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import counted, duration
 from cluster.observe.view.screen_names import ScreenName
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
+from cluster.util.quantities import duration
 from cluster.util.text_width import text_width
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, NextColumn, ScreenLink, StyledSpan, StyledText, StyledVariants

@@ -32,11 +32,12 @@ from cluster.observe.state.nodes.agreement import (
 from cluster.observe.state.nodes.node_states import NodeState, node_states
 from cluster.observe.state.rates import current_latency, current_rate, format_rate
 from cluster.observe.state.system import engine_info, reports_metric
-from cluster.observe.view.format import abbreviate_names, age, short_number
 from cluster.observe.view.model import NodeView
+from cluster.observe.view.node_labels import abbreviate_names
 from cluster.observe.view.screen_names import ScreenName
 from cluster.observe.view.series import max_across_series, node_series, operations_per_second
 from cluster.util.glyphs import SETS
+from cluster.util.quantities import age, short_number
 from cluster.util.text_width import text_width
 from cluster.values.members import UNKNOWN_ADDRESS, NodeId
 from tui.draw.axis import TimeAxis

@@ -14,8 +14,9 @@ from cluster.observe.stories.traffic_ranking import (
     rates_by_subject,
     ticks_per_second,
 )
-from cluster.observe.view.format import counted, short_number
 from cluster.observe.view.screen_names import ScreenName
+from cluster.util.grammar import counted
+from cluster.util.quantities import short_number
 from cluster.util.text_width import text_width
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_panel

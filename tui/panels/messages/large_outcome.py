@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from cluster.observe.details.key_writes import VersionId, unquoted_text, version_id_of
 from cluster.observe.details.short_values import shortened
 from cluster.observe.health.findings import cluster_state
-from cluster.observe.view.format import counted, joined
+from cluster.util.grammar import counted, joined
 from cluster.values.replicas import SiblingJson
 from tui.draw.big_font import render_large_text
 from tui.draw.frame import Frame

@@ -8,16 +8,12 @@ from cluster.observe.details import node_detail
 from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.state.rates import current_rate, format_rate
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import (
-    abbreviate_name,
-    abbreviate_names,
-    counted,
-    format_bytes,
-    latency,
-)
 from cluster.observe.view.model import NodeView
+from cluster.observe.view.node_labels import abbreviate_name, abbreviate_names
 from cluster.observe.view.series import operations_per_second
 from cluster.observe.wording.external_systems import unavailable_reason
+from cluster.util.grammar import counted
+from cluster.util.quantities import format_bytes, latency
 from cluster.values.members import MemberState
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, paint_panel

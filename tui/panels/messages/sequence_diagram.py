@@ -25,7 +25,7 @@ from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
 from cluster.observe.stories.sequence_row import UNFINISHED_HEADS
-from cluster.observe.view.format import abbreviate_name, abbreviate_names
+from cluster.observe.view.node_labels import abbreviate_name, abbreviate_names
 from cluster.util.text_width import text_width
 from cluster.values.members import NodeId
 from tui.draw.frame import CellStyle, Frame, StyleId, intern_style, style_by_id

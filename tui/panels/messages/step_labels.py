@@ -14,7 +14,7 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from cluster.observe.stories.sequence import CLIENT
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from cluster.util.text_width import text_width
 from tui.draw.frame import CellStyle
 from tui.draw.panel import first_fitting, fit

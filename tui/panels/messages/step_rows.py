@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from cluster.observe.view.format import with_labels
+from cluster.observe.view.node_labels import with_labels
 from tui.explain.write_steps import (
     Remark,
     Step,

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.observe.stories.story_playback import PLAY_US, ROW_US
-from cluster.observe.view.format import capitalized
+from cluster.util.grammar import capitalized
 from cluster.util.memo import IdentityCache
 from tui.explain.chapter_story import Section
 from tui.explain.pictured_story import PicturedStory

@@ -10,7 +10,7 @@ from itertools import product
 from math import ceil
 from typing import Final, NamedTuple
 
-from cluster.observe.view.format import counted, joined
+from cluster.util.grammar import counted, joined
 from cluster.util.percentages import format_percent
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, RemainingBox, TextVariants, paint_panel

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from cluster.observe.state.nodes.agreement import is_live
-from cluster.observe.view.format import counted, joined
 from cluster.observe.view.model import NodeView
+from cluster.util.grammar import counted, joined
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, StyledVariants
 from tui.draw.panel import Box, first_fitting, paint_panel

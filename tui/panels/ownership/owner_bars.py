@@ -12,8 +12,8 @@ from collections.abc import Collection, Sequence
 from itertools import product
 from typing import Final, NamedTuple
 
-from cluster.observe.view.format import counted
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
 from cluster.util.text_width import pad_to_width, text_width
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, StyledText

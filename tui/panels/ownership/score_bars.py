@@ -11,8 +11,8 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.observe.state.data.placement_rule import NodeScore, Outcome, Ranking
-from cluster.observe.view.format import counted
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
 from cluster.util.text_width import text_width
 from cluster.values.members import natural_sort_key
 from tui.draw.frame import Frame, StyledVariants

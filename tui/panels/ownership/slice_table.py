@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.data.placement import PartitionLocation, RingDiff, partitions_by_node
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from cluster.util.text_width import text_width
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable

@@ -19,8 +19,8 @@ from cluster.observe.state.data.placement import (
     partitions_by_node,
     primary_partitions_by_node,
 )
-from cluster.observe.view.format import counted
 from cluster.util.glyphs import SETS, GlyphSet
+from cluster.util.grammar import counted
 from cluster.util.text_width import text_width
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable

@@ -8,9 +8,9 @@ from cluster.observe.health.absences import down_or_unreachable
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.data.placement import PartitionLocation
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import join_spaced
 from cluster.observe.view.screen_names import ScreenName
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import join_spaced
 from cluster.util.text_width import text_width
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId

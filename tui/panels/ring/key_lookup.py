@@ -16,8 +16,8 @@ from cluster.observe.state.data.placement import (
 )
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.system import traits_of
-from cluster.observe.view.format import counted, joined, with_verb
 from cluster.observe.wording.external_systems import unavailable_reason
+from cluster.util.grammar import counted, joined, with_verb
 from cluster.util.text_width import text_width
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId

@@ -16,8 +16,8 @@ from math import hypot
 from typing import Final, NamedTuple
 
 from cluster.observe.state.data.placement import PartitionLocation, RingDiff, locate_partition
-from cluster.observe.view.format import counted
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
 from cluster.util.text_width import pad_to_width, text_width
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId

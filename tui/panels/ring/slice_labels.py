@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 
 from cluster.observe.state.data.placement import PartitionLocation, RingDiff
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK
-from cluster.observe.view.format import join_spaced
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import join_spaced
 from cluster.util.memo import IdentityCache
 from cluster.util.text_width import text_width
 from cluster.values.key_names import escape_key

@@ -10,7 +10,7 @@ from cluster.observe.state.assessment import Assessment, assess
 from cluster.observe.state.data.placement import Health, RingHealth
 from cluster.observe.state.requirements import outdated_replicas
 from cluster.observe.state.system import unready_nodes
-from cluster.observe.view.format import format_ring_share, percent_of_ring
+from cluster.observe.view.ring_shares import format_ring_share, percent_of_ring
 from cluster.util.glyphs import SETS
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable

@@ -20,8 +20,9 @@ from cluster.observe.state.nodes.connection import is_disconnected
 from cluster.observe.state.nodes.liveness import liveness
 from cluster.observe.state.requirements import outdated_replicas
 from cluster.observe.state.system import engine_info, unready_nodes
-from cluster.observe.view.format import counted, format_ring_share, joined, percent_of_ring
+from cluster.observe.view.ring_shares import format_ring_share, percent_of_ring
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted, joined
 from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable

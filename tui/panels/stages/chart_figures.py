@@ -20,9 +20,10 @@ from cluster.observe.state.rates import (
     saved_and_failed_writes,
 )
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import counted, format_partitions
 from cluster.observe.view.model import MOMENT_US, ClusterSample
+from cluster.observe.view.ring_shares import format_partitions
 from cluster.observe.view.series import POLLED_GAP_US, Series, TimeSlots, fill_gaps
+from cluster.util.grammar import counted
 from cluster.util.memo import IdentityCache
 from cluster.values.observer.observed import RecoveryStage
 from tui.draw.axis import TimeAxis

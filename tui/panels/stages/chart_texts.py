@@ -16,9 +16,9 @@ from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.nodes.agreement import DEAD, REMOVED, member_agreement
 from cluster.observe.state.rates import qualify_total
 from cluster.observe.state.system import engine_info, has_suspect_state
-from cluster.observe.view.format import with_verb
 from cluster.observe.wording.incident_summary import has_partial_figures, stage_count_text_and_verb
 from cluster.observe.wording.stage_text import TERMS, describe_stage_blocker, stop_texts
+from cluster.util.grammar import with_verb
 from tui.draw.frame import StyledVariants
 from tui.explain.ring_state import master_role_name
 from tui.explain.stages import remaining_replicas, suggest_remedy

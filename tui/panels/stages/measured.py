@@ -8,8 +8,8 @@ from cluster.analysis.incidents.model import IncidentStage
 from cluster.observe.state.incident_accounts import IncidentAccount
 from cluster.observe.state.nodes.connection import observed_until
 from cluster.observe.state.system import poll_interval_us
-from cluster.observe.view.format import duration
 from cluster.util.glyphs import SETS
+from cluster.util.quantities import duration
 from cluster.values.observer.observed import NodeRecovery, RecoveryStage, StageState
 from tui.explain.stages import RECENT_US, is_total_outage
 from tui.scene import Scene

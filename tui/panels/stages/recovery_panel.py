@@ -33,7 +33,6 @@ from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.connection import is_disconnected
 from cluster.observe.state.nodes.liveness import liveness
 from cluster.observe.state.system import engine_info, has_suspect_state
-from cluster.observe.view.format import capitalized, with_verb
 from cluster.observe.view.screen_names import ScreenName
 from cluster.observe.wording.comparison_wait import comparison_wait_suffix
 from cluster.observe.wording.incident_summary import (
@@ -47,6 +46,7 @@ from cluster.observe.wording.incident_summary import (
 from cluster.observe.wording.older_failures import missing_history_texts
 from cluster.observe.wording.stage_text import describe_stage_blocker
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import capitalized, with_verb
 from cluster.util.text_width import text_width
 from cluster.values.members import MemberState
 from tui.chrome.links import find_text_links

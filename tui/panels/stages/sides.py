@@ -5,8 +5,8 @@ from __future__ import annotations
 from cluster.observe.state.assessment import Side, assess
 from cluster.observe.state.incident_accounts import IncidentAccount
 from cluster.observe.state.masters import architecture_of
-from cluster.observe.view.format import counted, join_spaced
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted, join_spaced
 from cluster.values.key_names import escape_key
 from tui.draw.frame import Frame, StyledVariants
 from tui.draw.panel import Box, TextVariants, first_fitting, fit

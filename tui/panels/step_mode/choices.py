@@ -7,9 +7,9 @@ from itertools import zip_longest
 from typing import Final, NamedTuple
 
 from cluster.observe.details.key_detail import format_context
-from cluster.observe.view.format import counted
 from cluster.sim.stepping.steps import CLIENT, MessageKind, StepMessage, StepState
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
 from cluster.util.text_width import text_width
 from tui.actions.data import suggested_key, write_offer
 from tui.actions.model import OFFER_TARGET

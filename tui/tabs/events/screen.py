@@ -14,10 +14,11 @@ from typing import Final, NamedTuple
 from cluster.analysis.incidents.model import StageName
 from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
 from cluster.observe.state.system import engine_info, is_inspected
-from cluster.observe.view.format import NAME, counted
 from cluster.observe.view.model import EVENTS_MAX, EventLine
+from cluster.observe.view.node_labels import NAME
 from cluster.observe.wording.event_rows import EventRow, format_log_line
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
 from cluster.util.memo import IdentityCache
 from tui.chrome.layout import body_box
 from tui.chrome.painter import paint_chrome

@@ -14,10 +14,10 @@ from msgspec.structs import replace
 from cluster.observe.details.key_detail import key_history
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.followed_key import FollowedKey
-from cluster.observe.view.format import join_spaced
 from cluster.observe.view.key_inspection import KeyInspection, KeyReadResult
 from cluster.observe.view.key_operation import KeyOperation, describe_operation, truncate_label
 from cluster.observe.wording.quorums import quorum_rule
+from cluster.util.grammar import join_spaced
 from tui.chrome.layout import body_box
 from tui.chrome.painter import paint_chrome
 from tui.draw.frame import ColourRole, Frame

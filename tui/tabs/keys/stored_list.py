@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.observe.view.format import counted
 from cluster.observe.view.key_inspection import StoredKeys
+from cluster.util.grammar import counted
 from tui.draw.frame import ColourRole, Frame
 from tui.draw.panel import Box, RemainingBox, paint_panel
 from tui.draw.wrapping import wrap

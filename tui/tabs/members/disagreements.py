@@ -6,9 +6,10 @@ from msgspec.structs import replace
 
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.system import poll_interval_us
-from cluster.observe.view.format import counted, duration, latency
 from cluster.observe.view.model import ClusterView, Disagreement
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
+from cluster.util.quantities import duration, latency
 from cluster.util.text_width import text_width
 from tui.draw.frame import Frame, ScreenLink
 from tui.draw.panel import Box, first_fitting, fit, paint_panel

@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
-from cluster.observe.view.format import joined
 from cluster.observe.view.model import Belief, ClusterView, informant
+from cluster.util.grammar import joined
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 
 _VERBS: Final = {

@@ -20,11 +20,12 @@ from cluster.observe.state.nodes.agreement import (
 )
 from cluster.observe.state.nodes.node_states import node_state
 from cluster.observe.state.system import engine_info, never_responded, poll_interval_us
-from cluster.observe.view.format import counted, join_spaced, latency
 from cluster.observe.view.model import Belief, informant
 from cluster.observe.wording.event_log import member_status_text
 from cluster.util.glyphs import SETS, convert_for_glyph_set
+from cluster.util.grammar import counted, join_spaced
 from cluster.util.memo import IdentityCache
+from cluster.util.quantities import latency
 from cluster.util.text_width import text_width
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, ScreenLink

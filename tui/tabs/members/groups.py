@@ -9,8 +9,8 @@ from cluster.observe.state.observed import (
     member_state_in_group,
     nodes_of_group,
 )
-from cluster.observe.view.format import counted, joined, with_verb
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted, joined, with_verb
 from cluster.util.text_width import center, text_width
 from cluster.values.observer.observed import GroupOpinion, ObservedGroup
 from tui.draw.frame import Frame, StyledSpan, StyledText

@@ -7,8 +7,9 @@ from typing import Final
 from cluster.observe.state.process_ends import short_node_name
 from cluster.observe.stories.process_rows import kind_label
 from cluster.observe.stories.traffic_ranking import TrafficRow, decoding_notice
-from cluster.observe.view.format import counted, format_bytes, short_number
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
+from cluster.util.quantities import format_bytes, short_number
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, dim_legend_entries, fit, paint_panel

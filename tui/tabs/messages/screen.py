@@ -9,8 +9,8 @@ from cluster.observe.stories.sequence import has_client_request
 from cluster.observe.stories.story import CausalTrace, TraceFilter, TraceStep, concurrent_gossip
 from cluster.observe.stories.story_text import describe_step, summary_sentences, trace_title
 from cluster.observe.stories.trace_index import TraceIndex
-from cluster.observe.view.format import counted, join_spaced
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted, join_spaced
 from tui.chrome.layout import body_box
 from tui.chrome.painter import paint_chrome
 from tui.draw.frame import Frame

@@ -33,9 +33,9 @@ from cluster.observe.state.nodes.node_states import node_state
 from cluster.observe.stories.sequence import FAMILY_ROLES
 from cluster.observe.stories.story import CausalTrace, ConcurrentGossip, TraceStep
 from cluster.observe.stories.story_text import step_label
-from cluster.observe.view.format import latency
 from cluster.observe.view.message_rates import message_family_of
 from cluster.util.glyphs import SETS
+from cluster.util.quantities import latency
 from cluster.values.members import MemberState, NodeId
 from tui.draw.axis import EventOrderAxis, TimeAxisWithBreaks, build_axis_with_breaks
 from tui.draw.frame import (

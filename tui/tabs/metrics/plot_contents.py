@@ -28,9 +28,9 @@ from cluster.observe.state.rates import (
     total_series,
 )
 from cluster.observe.state.system import engine_info
-from cluster.observe.view.format import format_bytes
 from cluster.observe.view.series import TimeSlots
 from cluster.observe.wording.external_systems import unavailable_reason
+from cluster.util.quantities import format_bytes
 from tui.draw.axis import linear_axis, logarithmic_axis
 from tui.scene import Scene
 from tui.tabs.metrics.plot_annotations import EmptyPeriod

@@ -12,9 +12,9 @@ from cluster.observe.details.applications import (
 )
 from cluster.observe.details.node_detail import summarize_node
 from cluster.observe.state.nodes.agreement import is_live
-from cluster.observe.view.format import counted
 from cluster.observe.view.model import NodeView
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
 from cluster.values.snapshot import RunningApplication, SupervisedProcess
 from tui.chrome.layout import body_box
 from tui.chrome.painter import paint_chrome

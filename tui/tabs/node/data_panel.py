@@ -14,18 +14,12 @@ from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.state.rates import qualify_total
 from cluster.observe.state.system import reports_metric
-from cluster.observe.view.format import (
-    age,
-    counted,
-    duration,
-    format_bytes,
-    format_partitions,
-    format_ring_share,
-    join_spaced,
-)
 from cluster.observe.view.model import NodeView
+from cluster.observe.view.ring_shares import format_partitions, format_ring_share
 from cluster.protocol.membership.suspicion import suspicion_timeout_us
 from cluster.protocol.node_problems import is_disk_low
+from cluster.util.grammar import counted, join_spaced
+from cluster.util.quantities import age, duration, format_bytes
 from cluster.util.text_width import text_width
 from cluster.values.members import MemberState
 from tui.draw.frame import Frame

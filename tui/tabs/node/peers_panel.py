@@ -11,9 +11,10 @@ from typing import Final
 from cluster.observe.details.node_detail import LinkTraffic, link_traffic
 from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.state.system import reports_metric
-from cluster.observe.view.format import age, counted
 from cluster.observe.view.model import NodeView
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
+from cluster.util.quantities import age
 from cluster.values.members import MemberState
 from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, fit, paint_panel

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from cluster.observe.view.format import format_bytes, short_number
+from cluster.util.quantities import format_bytes, short_number
 from cluster.values.snapshot import ProcessRow
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel

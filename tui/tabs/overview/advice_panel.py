@@ -13,7 +13,7 @@ from typing import Final
 from cluster.observe.health.advice_step import applicable_steps
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.system import is_inspected
-from cluster.observe.view.format import capitalized, counted
+from cluster.util.grammar import capitalized, counted
 from cluster.values.observer.findings import Finding
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel

@@ -29,9 +29,10 @@ from cluster.observe.state.observed import (
     skipped_text,
 )
 from cluster.observe.state.system import engine_info, is_inspected
-from cluster.observe.view.format import abbreviate_name, capitalized, counted
+from cluster.observe.view.node_labels import abbreviate_name
 from cluster.observe.wording.external_systems import repair_conditions_and_actions
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import capitalized, counted
 from cluster.util.text_width import text_width
 from cluster.values.observer.findings import Finding
 from tui.chrome.layout import body_box

@@ -20,8 +20,8 @@ from cluster.observe.details.node_figures import (
     node_figures,
 )
 from cluster.observe.state.system import engine_info, reports_metric
-from cluster.observe.view.format import counted
 from cluster.observe.view.model import NodeView
+from cluster.util.grammar import counted
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel

@@ -7,7 +7,8 @@ from typing import Final
 from cluster.analysis.incidents.model import IncidentStage
 from cluster.observe.state.incident_accounts import IncidentAccount
 from cluster.observe.state.system import poll_interval_us
-from cluster.observe.view.format import counted, duration
+from cluster.util.grammar import counted
+from cluster.util.quantities import duration
 from tui.chrome.footer import format_key_label
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, dim_legend_entries, paint_panel

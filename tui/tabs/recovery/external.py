@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.observe.state.observed import stage_progress_text
-from cluster.observe.view.format import counted, duration
+from cluster.util.grammar import counted
+from cluster.util.quantities import duration
 from cluster.values.observer.observed import NodeRecovery, ProcessMove
 from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, paint_panel

@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.analysis.incidents.model import IncidentStage
 from cluster.observe.state.incident_accounts import IncidentAccount
-from cluster.observe.view.format import capitalized
+from cluster.util.grammar import capitalized
 from cluster.util.text_width import text_width
 from tui.action_names import Action
 from tui.chrome.footer import format_key_label

@@ -11,8 +11,8 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from cluster.observe.state.data.placement import RingDiff, locate_partition
-from cluster.observe.view.format import capitalized, counted, joined
 from cluster.protocol.store.ring import members_by_score
+from cluster.util.grammar import capitalized, counted, joined
 from cluster.util.text_width import pad_to_width, text_width
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable

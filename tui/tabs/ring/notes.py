@@ -7,9 +7,10 @@ from cluster.observe.state.data.hint_backlogs import pending_hints
 from cluster.observe.state.nodes.liveness import liveness
 from cluster.observe.state.rates import qualify_total
 from cluster.observe.state.system import nodes_not_replicating
-from cluster.observe.view.format import capitalized, counted, format_partitions, joined
 from cluster.observe.view.model import NodeView
+from cluster.observe.view.ring_shares import format_partitions
 from cluster.observe.wording.finding_text import as_listed, headline
+from cluster.util.grammar import capitalized, counted, joined
 from cluster.values.members import natural_sort_key
 from cluster.values.snapshot import MOVES_PREFIX, RingTable, TransferRow
 from tui.draw.frame import Frame, StyledSpan

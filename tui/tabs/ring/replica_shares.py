@@ -6,8 +6,8 @@ from typing import Final
 
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.data.placement import partitions_by_node, primary_partitions_by_node
-from cluster.observe.view.format import counted
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
 from cluster.util.percentages import format_percent
 from cluster.util.text_width import text_width
 from cluster.values.members import NodeId

@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.observe.state.data.placement import PartitionLocation
 from cluster.observe.state.data.placement_rule import Ranking, partition_ranking
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from cluster.values.key_names import escape_key
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, paint_badge, paint_panel

@@ -11,7 +11,7 @@ from typing import Final
 
 from cluster.observe.state.data.placement import PartitionLocation, locate_partition
 from cluster.observe.state.observed import ring_to_display
-from cluster.observe.view.format import percent_of_ring
+from cluster.observe.view.ring_shares import percent_of_ring
 from tui.chrome.layout import body_box
 from tui.chrome.painter import paint_chrome
 from tui.draw.frame import Frame

@@ -7,8 +7,8 @@ from typing import Final
 
 from cluster.observe.state.observed import ProcessList, list_named_processes
 from cluster.observe.state.system import has_left
-from cluster.observe.view.format import counted
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted
 from cluster.values.members import natural_sort_key
 from cluster.values.observer.observed import NamedProcess
 from tui.draw.frame import Frame, StyledSpan

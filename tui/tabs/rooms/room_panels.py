@@ -16,10 +16,11 @@ from cluster.observe.health.problems.rooms import (
     room_host_liveness,
 )
 from cluster.observe.state.nodes.agreement import is_live, member_agreement
-from cluster.observe.view.format import counted, duration, join_spaced, joined
 from cluster.observe.view.rooms import RoomInstance, RoomsRecovery, RoomView
 from cluster.util.glyphs import SETS
+from cluster.util.grammar import counted, join_spaced, joined
 from cluster.util.memo import IdentityCache
+from cluster.util.quantities import duration
 from cluster.values.members import natural_sort_key
 from tui.draw.frame import ROOM, Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_panel

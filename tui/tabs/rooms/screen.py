@@ -28,9 +28,10 @@ from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.nodes.node_states import node_state
 from cluster.observe.state.process_ends import ends_during_loss
 from cluster.observe.state.system import reports_metric
-from cluster.observe.view.format import abbreviate_names, counted
+from cluster.observe.view.node_labels import abbreviate_names
 from cluster.observe.wording.small_rings import teaching_size_texts
 from cluster.util.glyphs import SETS, Glyphs
+from cluster.util.grammar import counted
 from cluster.values.members import NodeId
 from tui.chrome.layout import body_box
 from tui.chrome.painter import paint_chrome

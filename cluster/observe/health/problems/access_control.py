@@ -11,7 +11,7 @@ from typing import Final
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
 from cluster.observe.state.assessment import Assessment
-from cluster.observe.view.format import joined, with_verb
+from cluster.util.grammar import joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.protection import PROTECTIONS, Protection, ProtectionState, TokenFileProblem

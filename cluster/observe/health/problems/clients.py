@@ -28,7 +28,7 @@ from cluster.observe.state.nodes.liveness import is_kept_waiting
 from cluster.observe.state.nodes.request_failures import member_failures
 from cluster.observe.state.nodes.service import has_wrong_options, is_waiting_to_join
 from cluster.observe.state.system import is_inspected
-from cluster.observe.view.format import counted, joined, singular_or_plural
+from cluster.util.grammar import counted, joined, singular_or_plural
 from cluster.util.memo import IdentityCache
 from cluster.util.percentages import format_percent
 from cluster.values.faults import FAULTS

@@ -28,10 +28,10 @@ from cluster.observe.state.requirements import (
     replicas_in_state,
 )
 from cluster.observe.state.system import engine_info, traits_of
-from cluster.observe.view.format import counted, joined, singular_or_plural, with_verb
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.view.request_failures import nodes_by_cause
 from cluster.observe.wording.finding_text import uncapitalize
+from cluster.util.grammar import counted, joined, singular_or_plural, with_verb
 from cluster.util.percentages import format_percent
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.evidence import Evidence, Replica

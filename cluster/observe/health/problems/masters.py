@@ -25,9 +25,10 @@ from cluster.observe.state.masters import (
 )
 from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.state.nodes.node_states import node_state
-from cluster.observe.view.format import counted, duration, joined, with_verb
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.commands import accept_loss_command
+from cluster.util.grammar import counted, joined, with_verb
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 

@@ -23,14 +23,10 @@ from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK
 from cluster.observe.state.nodes.stability import is_symptom
-from cluster.observe.view.format import (
-    duration,
-    joined,
-    singular_or_plural,
-    with_verb,
-)
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.protocol.node_problems import is_disk_low
+from cluster.util.grammar import joined, singular_or_plural, with_verb
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.request_errors import RequestService

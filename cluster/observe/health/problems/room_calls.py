@@ -16,8 +16,8 @@ from cluster.observe.state.assessment import Assessment, Side
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK
 from cluster.observe.state.reachability import cut_peers
 from cluster.observe.state.system import is_inspected
-from cluster.observe.view.format import counted, joined
 from cluster.protocol.store.ring import partition_of
+from cluster.util.grammar import counted, joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.rooms import room_key

@@ -14,8 +14,8 @@ from cluster.observe.health.rule import family
 from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, drop_none, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
-from cluster.observe.view.format import counted, joined, singular_or_plural, with_verb
 from cluster.observe.wording.commands import any_address, own_command
+from cluster.util.grammar import counted, joined, singular_or_plural, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.room_jobs import escape_unprintable

@@ -26,11 +26,12 @@ from cluster.observe.state.nodes.agreement import (
     member_agreement,
     split_sides,
 )
-from cluster.observe.view.format import counted, duration, joined
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.rooms import RoomInstance, RoomsRecovery, RoomView
 from cluster.observe.wording.event_log import recovery_time_text
+from cluster.util.grammar import counted, joined
 from cluster.util.memo import IdentityCache
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 

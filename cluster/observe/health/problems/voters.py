@@ -17,9 +17,9 @@ from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.coverage import has_left, is_serving
 from cluster.observe.state.nodes.agreement import MemberViews
-from cluster.observe.view.format import counted, joined, singular_or_plural, with_verb
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.commands import accept_loss_command, any_address, own_command
+from cluster.util.grammar import counted, joined, singular_or_plural, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import AlarmCode, Finding
 from cluster.values.snapshot import VotingState

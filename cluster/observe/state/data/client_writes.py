@@ -6,8 +6,8 @@ from typing import Final, Literal, NamedTuple
 
 from cluster.facts.observer import WritesAudited
 from cluster.observe.state.process_ends import summarize_loss
-from cluster.observe.view.format import counted, joined
 from cluster.observe.view.model import ClusterView
+from cluster.util.grammar import counted, joined
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.observer.findings import Finding, FindingCode
 from cluster.values.observer.writes import WriteState

@@ -15,8 +15,8 @@ from cluster.observe.state.holds import held_timers
 from cluster.observe.state.nodes.agreement import MemberViews
 from cluster.observe.state.system import engine_info, is_inspected, traits_of
 from cluster.observe.view.episodes.model import EpisodeId
-from cluster.observe.view.format import percent_of_ring
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.ring_shares import percent_of_ring
 from cluster.protocol.store.ring import Ring, key_hash, partition_of
 from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId

@@ -6,8 +6,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.observe.view.format import joined, with_verb
 from cluster.observe.view.model import ClusterView
+from cluster.util.grammar import joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Evidence, Requirement
 

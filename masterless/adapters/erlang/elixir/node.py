@@ -13,9 +13,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.observe.view.format import counted
 from cluster.runtime import clock as wall_clock
 from cluster.runtime.tasks import cancel_and_wait
+from cluster.util.grammar import counted
 from cluster.values.members import NodeId
 from cluster.values.observer.observed import PeerTraffic, SkippedCheck
 from masterless.adapters.erlang.dist.handshake import ErlangError

@@ -37,7 +37,8 @@ from msgspec.structs import replace
 from cluster.client.network.routing import silence_causes
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding, FindingDebouncer
-from cluster.observe.view.format import duration, joined, with_verb
+from cluster.util.grammar import joined, with_verb
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Evidence
 from cluster.values.observer.findings import OUT_OF_REACH, Finding

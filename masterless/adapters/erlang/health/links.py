@@ -12,7 +12,7 @@ from typing import Final
 
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.mesh import ConnectedNodes, reachable_nodes_by_node
-from cluster.observe.view.format import joined, with_verb
+from cluster.util.grammar import joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.erlang.commands import shell_language_of

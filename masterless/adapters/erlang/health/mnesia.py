@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from cluster.client.network.routing import silence_causes
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding, connected_components
-from cluster.observe.view.format import join_spaced, joined, with_verb
+from cluster.util.grammar import join_spaced, joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.erlang.commands import ShellSyntax, shell_language_of

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 
 from cluster.config import TimeUs
 from cluster.observe.polling.diagnoses import Diagnosis
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.erlang.replies import BeamNodeState, NodeStates

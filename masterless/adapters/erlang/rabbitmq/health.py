@@ -16,7 +16,7 @@ from cluster.client.network.routing import silence_causes
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import connected_components
 from cluster.observe.polling.grouping import group_pairs
-from cluster.observe.view.format import counted, join_spaced, joined, with_verb
+from cluster.util.grammar import counted, join_spaced, joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.erlang.rabbitmq.cluster import BrokerCluster

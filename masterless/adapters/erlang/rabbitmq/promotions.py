@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from cluster.config import SECOND, TimeUs
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.grouping import sort_nodes
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.observer.findings import Finding
 from masterless.adapters.erlang.rabbitmq.cluster import BrokerCluster
 from masterless.adapters.erlang.rabbitmq.evidence import format_replica_sets

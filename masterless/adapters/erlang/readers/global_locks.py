@@ -16,7 +16,7 @@ from typing import Final
 
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.erlang.commands import shell_language_of

@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.observe.view.format import counted
+from cluster.util.grammar import counted
 from masterless.adapters.erlang.dist.handshake import ErlangError
 from masterless.adapters.erlang.dist.terms import Atom, Pid, Term
 from masterless.adapters.erlang.replies import LabelAndValue, format_name_list, strip_elixir_prefix

@@ -7,7 +7,8 @@ from typing import Final
 
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
-from cluster.observe.view.format import format_bytes, joined, singular_or_plural, with_verb
+from cluster.util.grammar import joined, singular_or_plural, with_verb
+from cluster.util.quantities import format_bytes
 from cluster.values.observer.findings import Finding
 from masterless.adapters.etcd.client import EtcdMember
 from masterless.adapters.etcd.health.poll_result import PollResult

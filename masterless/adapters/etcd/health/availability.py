@@ -13,7 +13,8 @@ from cluster.observe.polling.checks import SETTLE_US, lost_quorum_finding
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.errors import UNRESPONSIVE
 from cluster.observe.polling.findings import CandidateFinding
-from cluster.observe.view.format import duration, joined, singular_or_plural, with_verb
+from cluster.util.grammar import joined, singular_or_plural, with_verb
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.etcd.client import SLOW_S

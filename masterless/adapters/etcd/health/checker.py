@@ -21,7 +21,8 @@ from cluster.observe.polling.findings import (
     IsUnsettled,
     without_second_cause,
 )
-from cluster.observe.view.format import counted, duration, with_verb
+from cluster.util.grammar import counted, with_verb
+from cluster.util.quantities import duration
 from cluster.values.observer.findings import Finding
 from masterless.adapters.etcd.health.alarms import check_alarms, check_quota, check_status_errors
 from masterless.adapters.etcd.health.availability import (

@@ -15,7 +15,7 @@ from cluster.config import SECOND
 from cluster.observe.polling.checks import SETTLE_US
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding, unknown_address_finding
-from cluster.observe.view.format import joined, singular_or_plural, with_verb
+from cluster.util.grammar import joined, singular_or_plural, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.etcd.client import EtcdMember

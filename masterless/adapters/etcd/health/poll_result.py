@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from cluster.client.network.routing import silence_causes
 from cluster.observe.polling.checks import quorum_size
-from cluster.observe.view.format import joined, singular_or_plural, with_verb
+from cluster.util.grammar import joined, singular_or_plural, with_verb
 from cluster.values.members import NOBODY, Address, NodeId
 from cluster.values.observer.evidence import Caveat, Evidence, Location, Replica, Requirement
 from masterless.adapters.etcd.client import EtcdMember

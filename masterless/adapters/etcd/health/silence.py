@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.observe.polling.diagnoses import Diagnosis
-from cluster.observe.view.format import joined, with_verb
+from cluster.util.grammar import joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import OUT_OF_REACH, Finding
 from masterless.adapters.etcd.health.poll_result import hang_causes

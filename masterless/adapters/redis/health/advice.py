@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.observe.polling.addresses import format_address
-from cluster.observe.view.format import counted, joined, with_verb
+from cluster.util.grammar import counted, joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.redis.health.data_loss import parse_key_count

@@ -20,7 +20,8 @@ from msgspec.structs import replace
 from cluster.config import TimeUs
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
-from cluster.observe.view.format import counted, format_bytes, joined, with_verb
+from cluster.util.grammar import counted, joined, with_verb
+from cluster.util.quantities import format_bytes
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.redis.elections import is_link_up

@@ -8,7 +8,7 @@ from math import inf
 
 from cluster.observe.polling.checks import quorum_size
 from cluster.observe.polling.grouping import group_pairs
-from cluster.observe.view.format import joined, with_verb
+from cluster.util.grammar import joined, with_verb
 from cluster.values.observer.evidence import Caveat, Evidence, Location, Replica, Requirement
 from cluster.values.observer.findings import Finding
 from cluster.values.observer.observed import SkippedCheck

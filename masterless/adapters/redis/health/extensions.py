@@ -16,7 +16,7 @@ from typing import Final, Literal, NamedTuple
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import group_pairs
-from cluster.observe.view.format import joined, with_verb
+from cluster.util.grammar import joined, with_verb
 from cluster.values.observer.findings import Finding
 from masterless.adapters.redis.replies import (
     LIBRARIES,

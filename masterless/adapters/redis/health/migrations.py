@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from cluster.config import TimeUs
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
-from cluster.observe.view.format import joined
+from cluster.util.grammar import joined
 from cluster.values.observer.findings import Finding
 from masterless.adapters.redis.health.ownership import slots_unknown_to
 from masterless.adapters.redis.replies import int_or_zero, parse_call_count

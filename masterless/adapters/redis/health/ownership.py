@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
-from cluster.observe.view.format import joined, with_verb
+from cluster.util.grammar import joined, with_verb
 from cluster.values.observer.findings import Finding
 from masterless.adapters.redis.health.advice import (
     RepairStep,

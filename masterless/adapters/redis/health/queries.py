@@ -14,7 +14,7 @@ from cluster.observe.polling.checks import quorum_size
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
 from cluster.observe.polling.grouping import group_pairs
-from cluster.observe.view.format import joined, with_verb
+from cluster.util.grammar import joined, with_verb
 from cluster.values.members import MemberState
 from cluster.values.observer.findings import Finding
 from masterless.adapters.redis.elections import (

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from cluster.config import TimeUs
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
-from cluster.observe.view.format import counted, format_bytes, joined, with_verb
+from cluster.util.grammar import counted, joined, with_verb
+from cluster.util.quantities import format_bytes
 from cluster.values.observer.findings import Finding
 from masterless.adapters.redis.health.advice import rejoin_steps, with_advice
 from masterless.adapters.redis.health.data_loss import parse_key_count

@@ -8,7 +8,7 @@ from typing import Final
 
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding, IsUnsettled
-from cluster.observe.view.format import joined, singular_or_plural, with_verb
+from cluster.util.grammar import joined, singular_or_plural, with_verb
 from cluster.values.observer.findings import Finding
 from masterless.adapters.redis.health.advice import rejoin_steps, with_advice
 from masterless.adapters.redis.health.queries import describe_down_nodes

@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.findings import CandidateFinding
-from cluster.observe.view.format import joined, with_verb
+from cluster.util.grammar import joined, with_verb
 from cluster.values.observer.findings import Finding
 from masterless.adapters.redis.health.reconnects import (
     FREQUENT_S,

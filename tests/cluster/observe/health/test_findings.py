@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.observe.health.findings import alarms, assess_health, entry_of, health_findings
 from cluster.observe.health.statements import long_text
 from cluster.observe.health.verdict import SHORT_MAX, TEXT_MAX, brief_verdict, verdict
-from cluster.observe.view.format import Tone
+from cluster.observe.view.status_line import Tone
 from cluster.observe.wording.finding_text import describe_finding, fitted_wording, headline
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding

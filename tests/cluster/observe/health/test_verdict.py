@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from cluster.facts.envelope import Fact
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.verdict import SHORT_MAX, TEXT_MAX, brief_verdict, verdict
-from cluster.observe.view.format import StatusLine
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.status_line import StatusLine
 from cluster.values.members import MemberState, NodeId
 from tests.cluster.observe.diagnoses import figures, shown
 from tests.tui.story import (

@@ -24,8 +24,8 @@ from cluster.observe.recording.playback import (
     seek,
 )
 from cluster.observe.recording.timeline import has_state_to_draw
-from cluster.observe.view.format import log_source_label
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.node_labels import log_source_label
 from tests.cluster.observe.recording.recorded_story import told
 from tests.tui.story import DEAD, END, KILLED, SECOND, START, scene_at, story
 from tui.chrome.painter import paint_chrome

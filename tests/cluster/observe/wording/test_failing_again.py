@@ -13,8 +13,8 @@ from cluster.facts.envelope import Fact
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.verdict import verdict
 from cluster.observe.state.nodes.agreement import is_live, member_agreement
-from cluster.observe.view.format import StatusLine
 from cluster.observe.view.model import LAB, OBSERVER, ClusterView
+from cluster.observe.view.status_line import StatusLine
 from cluster.observe.wording.incident_summary import summary
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession

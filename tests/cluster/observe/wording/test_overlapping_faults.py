@@ -13,12 +13,13 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import HintsDelivered
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.verdict import verdict
-from cluster.observe.view.format import StatusLine, duration
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.status_line import StatusLine
 from cluster.observe.wording.incident_summary import summary
 from cluster.sim.interactive.commands import AdvanceTime, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
+from cluster.util.quantities import duration
 from cluster.values.fault_actions import parse_fault
 from tests.cluster.observe.diagnoses import diagnosis, figures
 

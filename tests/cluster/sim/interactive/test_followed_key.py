@@ -13,8 +13,8 @@ from cluster.observe.details.key_copies import KeyCopies, NodeCopy, key_copies
 from cluster.observe.details.key_detail import key_history
 from cluster.observe.fold.fold import fold
 from cluster.observe.sources.simulated_keys import build_key_replicas
-from cluster.observe.view.format import NAME
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.node_labels import NAME
 from cluster.observe.view.trace import Trace
 from cluster.protocol.store.ring import partition_of
 from cluster.runtime.http_api.http_client import OVERLOADED

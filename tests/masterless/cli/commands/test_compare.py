@@ -25,7 +25,7 @@ from cluster.experiments.compare.results import (
 )
 from cluster.experiments.compare.simulated import compare_architectures
 from cluster.experiments.pairs.model import PAIRS, ExperimentRecord
-from cluster.observe.view.format import number
+from cluster.util.quantities import number
 from masterless.cli.commands import compare as word
 from masterless.cli.commands.picture_export import export_comparisons
 from masterless.cli.text.compare import availability_chart, comparison_text, comparisons_json

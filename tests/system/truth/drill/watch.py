@@ -15,8 +15,8 @@ from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import HealthReport, assess_health
 from cluster.observe.health.restarts import reason_to_delay_restart
 from cluster.observe.health.verdict import brief_verdict
-from cluster.observe.view.format import StatusLine
 from cluster.observe.view.model import LAB, ClusterView
+from cluster.observe.view.status_line import StatusLine
 from cluster.protocol.effects import Response
 from cluster.protocol.messages import PutRequest, WriteResponse
 from tests.system.truth.drill.cluster import DrillCluster, Vantage

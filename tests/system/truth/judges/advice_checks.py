@@ -11,8 +11,8 @@ from cluster.observe.health.advice_step import AdviceStep
 from cluster.observe.health.findings import assess_health, entry_of
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.health.verdict import brief_verdict, verdict
-from cluster.observe.view.format import StatusLine
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.status_line import StatusLine
 from cluster.values.observer.findings import Finding
 
 _START = re.compile(r"\b[Ss]tart (?:or reconnect )?((?:n\d(?:, | and )?)+)")

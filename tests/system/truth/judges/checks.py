@@ -12,7 +12,7 @@ from cluster.config import SECOND
 from cluster.observe.details.incident_stages import incident_stages
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.verdict import brief_verdict
-from cluster.observe.view.format import NAME
+from cluster.observe.view.node_labels import NAME
 from cluster.observe.view.screen_names import ScreenName
 from cluster.observe.wording.incident_summary import stage_count_text_and_verb
 from cluster.protocol.store.ring import fixed_master, partition_of

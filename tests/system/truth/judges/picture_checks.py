@@ -20,8 +20,8 @@ from cluster.observe.details.short_values import shortened
 from cluster.observe.stories.sequence import CLIENT
 from cluster.observe.view.episodes.link_faults import LinkEpisode
 from cluster.observe.view.episodes.model import episode_id_of
-from cluster.observe.view.format import latency
 from cluster.protocol.messages import PingReq
+from cluster.util.quantities import latency
 from cluster.values.fault_actions import parse_fault
 from cluster.values.fault_amounts import describe_amount
 from cluster.values.faults import FAULTS

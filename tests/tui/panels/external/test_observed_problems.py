@@ -16,7 +16,7 @@ from cluster.observe.polling.poll import PolledState
 from cluster.observe.state.incident_accounts import incident_stage_names
 from cluster.observe.state.observed import format_range, ring_availability, ring_to_display
 from cluster.observe.state.system import down_since_first_poll
-from cluster.observe.view.format import abbreviate_names
+from cluster.observe.view.node_labels import abbreviate_names
 from cluster.observe.view.screen_names import ScreenName
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding, FindingCode

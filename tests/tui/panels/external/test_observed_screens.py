@@ -13,8 +13,9 @@ from cluster.observe.health.findings import cluster_state
 from cluster.observe.rings.ring_ranges import build_layout
 from cluster.observe.state.data.placement import Health
 from cluster.observe.state.observed import ring_availability
-from cluster.observe.view.format import abbreviate_names, capitalized
+from cluster.observe.view.node_labels import abbreviate_names
 from cluster.observe.view.screen_names import ScreenName
+from cluster.util.grammar import capitalized
 from cluster.util.text_width import text_width
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding

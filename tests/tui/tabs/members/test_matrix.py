@@ -10,8 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.observe.fold.fold import fold
-from cluster.observe.view.format import abbreviate_names
 from cluster.observe.view.model import ClusterView
+from cluster.observe.view.node_labels import abbreviate_names
 from cluster.util.glyphs import ascii_only
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles, target_at

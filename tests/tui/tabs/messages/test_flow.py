@@ -16,9 +16,9 @@ from cluster.facts.node import MemberChanged, MessageReceived, MessageSent, Oper
 from cluster.observe.fold.fold import fold
 from cluster.observe.stories.story import STEPS_MAX, CausalTrace, TraceStep
 from cluster.observe.stories.trace_index import TraceIndex
-from cluster.observe.view.format import joined
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.trace import Trace
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles, target_at
 from tests.tui.story import (

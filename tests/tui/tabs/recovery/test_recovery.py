@@ -13,9 +13,9 @@ from cluster.observe.details.incident_stages import incident_stages
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.agreement import member_agreement
-from cluster.observe.view.format import duration
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.incident_summary import summary
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import (

@@ -14,9 +14,9 @@ from cluster.facts.envelope import Fact
 from cluster.observe.details.room_lanes import LINGER_US, room_cells_by_node
 from cluster.observe.fold.fold import fold
 from cluster.observe.state.nodes.agreement import member_agreement
-from cluster.observe.view.format import duration
 from cluster.observe.view.model import ClusterView
 from cluster.util.glyphs import ascii_only
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from tests.tui.narrator import MS, N4, START
 from tests.tui.picture import assert_golden_body, assert_known_roles, target_at

@@ -26,11 +26,12 @@ from cluster.observe.state.nodes.diagnoses import delayed_nodes, passing_suspect
 from cluster.observe.state.nodes.forgotten import find_forget_conflict
 from cluster.observe.state.nodes.stability import MARGIN_US, recent_periods
 from cluster.observe.state.system import LINKS_MISSING, engine_info, is_inspected
-from cluster.observe.view.format import duration, joined, with_verb
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.wording.comparison_wait import comparison_time_suffix
 from cluster.observe.wording.event_log import member_status_text
 from cluster.observe.wording.external_systems import recently_started_nodes_text
+from cluster.util.grammar import joined, with_verb
+from cluster.util.quantities import duration
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding
 

@@ -19,7 +19,7 @@ from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.certificates import expired_certificates, expiring_certificates
 from cluster.observe.view.certificates import expired_finding, expiring_caveat, format_expiry
-from cluster.observe.view.format import capitalized, joined
+from cluster.util.grammar import capitalized, joined
 from cluster.values.observer.certificates import ObservedCertificate
 from cluster.values.observer.findings import Finding
 

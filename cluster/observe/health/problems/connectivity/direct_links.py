@@ -17,8 +17,8 @@ from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.forgotten import find_forget_conflict
 from cluster.observe.state.reachability import silent_peers
-from cluster.observe.view.format import counted, joined
 from cluster.observe.wording.commands import gossip_ports_text, heal_command
+from cluster.util.grammar import counted, joined
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 

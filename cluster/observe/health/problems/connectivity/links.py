@@ -16,10 +16,11 @@ from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.liveness import liveness
 from cluster.observe.state.sides import links_cut_both_ways, links_cut_one_way
 from cluster.observe.state.system import is_inspected
-from cluster.observe.view.format import duration, join_spaced, joined, with_verb
 from cluster.observe.view.model import LAB
 from cluster.observe.wording.commands import heal_command
 from cluster.observe.wording.event_log import fault_text
+from cluster.util.grammar import join_spaced, joined, with_verb
+from cluster.util.quantities import duration
 from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding

@@ -26,9 +26,9 @@ from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.stability import has_unstable_link
 from cluster.observe.state.reachability import silent_peers
 from cluster.observe.state.sides import last_heal_at
-from cluster.observe.view.format import joined, with_verb
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.wording.commands import gossip_ports_text
+from cluster.util.grammar import joined, with_verb
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import PathProblem

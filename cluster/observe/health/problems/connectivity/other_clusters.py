@@ -12,9 +12,9 @@ from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import diagnosed_finding, info_finding, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
-from cluster.observe.view.format import joined, with_verb
 from cluster.observe.view.model import NodeView
 from cluster.observe.wording.commands import PLACEHOLDER, own_command
+from cluster.util.grammar import joined, with_verb
 from cluster.values.members import Address, NodeId, natural_sort_key
 from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import OtherClusterNode, OtherClusterRelation

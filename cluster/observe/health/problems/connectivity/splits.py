@@ -22,14 +22,6 @@ from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.agreement import MemberViews, NodeGroups
 from cluster.observe.state.nodes.forgotten import ForgetConflict, find_forget_conflict
 from cluster.observe.state.system import down_since_first_poll, engine_info
-from cluster.observe.view.format import (
-    capitalized,
-    counted,
-    duration,
-    join_spaced,
-    joined,
-    with_verb,
-)
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.commands import gossip_ports_text, heal_command
 from cluster.observe.wording.external_systems import (
@@ -38,6 +30,8 @@ from cluster.observe.wording.external_systems import (
     reconnect_conditions_and_actions,
     unconnected_nodes_text,
 )
+from cluster.util.grammar import capitalized, counted, join_spaced, joined, with_verb
+from cluster.util.quantities import duration
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding
 

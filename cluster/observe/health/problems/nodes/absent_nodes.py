@@ -49,14 +49,9 @@ from cluster.observe.state.system import (
     is_locally_managed,
     nodes_reported_by_adapter,
 )
-from cluster.observe.view.format import (
-    format_ring_share,
-    joined,
-    singular_or_plural,
-    with_verb,
-)
 from cluster.observe.view.hang_step import with_hang_step
 from cluster.observe.view.model import DEMO_LAUNCHERS, ClusterView, Launcher, NodeView
+from cluster.observe.view.ring_shares import format_ring_share
 from cluster.observe.wording.commands import (
     PLACEHOLDER,
     majority_address,
@@ -65,6 +60,7 @@ from cluster.observe.wording.commands import (
 )
 from cluster.protocol.membership.founders import permanent_member_error
 from cluster.runtime.http_api.http_client import REFUSES
+from cluster.util.grammar import joined, singular_or_plural, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 

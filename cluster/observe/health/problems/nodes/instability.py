@@ -31,10 +31,11 @@ from cluster.observe.state.nodes.stability import (
     recent_periods,
 )
 from cluster.observe.state.system import is_inspected, is_locally_managed
-from cluster.observe.view.format import duration, joined, with_verb
 from cluster.observe.view.leader_history import RECENT_MINUTES, RECENT_US
 from cluster.observe.view.model import ClusterView
 from cluster.observe.wording.commands import gossip_ports_text, ping_command
+from cluster.util.grammar import joined, with_verb
+from cluster.util.quantities import duration
 from cluster.values.link_evidence import GAP_US
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding

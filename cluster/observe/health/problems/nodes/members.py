@@ -12,16 +12,13 @@ from cluster.observe.health.statements import info_finding, sorted_nodes
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.removal import will_be_removed
 from cluster.observe.state.nodes.service import drain_of
-from cluster.observe.view.format import (
-    joined,
-    singular_or_plural,
-)
 from cluster.observe.view.model import DEMO_LAUNCHERS
 from cluster.observe.wording.commands import (
     address_of,
     own_command,
 )
 from cluster.observe.wording.event_log import clock_skew_text
+from cluster.util.grammar import joined, singular_or_plural
 from cluster.values.fault_amounts import describe_amount
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState

@@ -11,9 +11,10 @@ from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import diagnosed_finding
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.nodes.diagnoses import SLOW, compare_delay, had_slowed_disk, slowed_disks
-from cluster.observe.view.format import duration, joined, singular_or_plural
 from cluster.observe.view.model import NodeView
 from cluster.observe.wording.commands import ping_command
+from cluster.util.grammar import joined, singular_or_plural
+from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 

@@ -26,8 +26,9 @@ from cluster.observe.state.nodes.liveness import COMING_US, has_exited, is_kept_
 from cluster.observe.state.nodes.service import WaitingToJoin, service_of
 from cluster.observe.state.observed import is_adapter_detached
 from cluster.observe.state.system import LINKS_MISSING, is_inspected, nodes_reported_by_adapter
-from cluster.observe.view.format import counted, duration, joined, singular_or_plural, with_verb
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.util.grammar import counted, joined, singular_or_plural, with_verb
+from cluster.util.quantities import duration
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import Finding
 

@@ -28,11 +28,12 @@ from cluster.observe.state.nodes.node_states import NOT_READY
 from cluster.observe.state.nodes.request_failures import member_failures
 from cluster.observe.state.nodes.stability import has_unstable_link
 from cluster.observe.state.system import is_inspected, nodes_reported_by_adapter
-from cluster.observe.view.format import counted, duration, joined, singular_or_plural, with_verb
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.wording.commands import address_of, own_command
 from cluster.observe.wording.finding_text import uncapitalize
 from cluster.runtime.http_api.http_client import HANGS, OVERLOADED, REFUSES
+from cluster.util.grammar import counted, joined, singular_or_plural, with_verb
+from cluster.util.quantities import duration
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.findings import BOOTING, OUT_OF_REACH, Finding
 from cluster.values.observer.request_failures import FailureKind, RequestFailure

@@ -9,7 +9,7 @@ from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, build_alarm, sorted_nodes
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
-from cluster.observe.view.format import joined, with_verb
+from cluster.util.grammar import joined, with_verb
 from cluster.values.observer.findings import Finding
 from cluster.version import OLDEST_PEER_VERSION
 

@@ -14,8 +14,8 @@ from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.masters import followers
 from cluster.observe.state.nodes.diagnoses import ABSENT
-from cluster.observe.view.format import joined
 from cluster.observe.wording.commands import accept_loss_command, address_of, own_command
+from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 
 

@@ -10,9 +10,10 @@ from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import diagnosed_finding
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.coverage import refuses_writes
-from cluster.observe.view.format import format_bytes, joined
 from cluster.observe.view.model import NodeView
 from cluster.protocol.node_problems import is_disk_low
+from cluster.util.grammar import joined
+from cluster.util.quantities import format_bytes
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import DiskUsage

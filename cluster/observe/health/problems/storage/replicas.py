@@ -23,8 +23,9 @@ from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.state.nodes.diagnoses import FAILED_DISK, had_slowed_disk
 from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.state.system import is_inspected, nodes_not_replicating
-from cluster.observe.view.format import capitalized, counted, format_ring_share, joined, with_verb
 from cluster.observe.view.model import NodeView
+from cluster.observe.view.ring_shares import format_ring_share
+from cluster.util.grammar import capitalized, counted, joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import RingTable

@@ -10,7 +10,7 @@ from cluster.observe.health.statements import info_finding
 from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.requirements import replicas_in_state
-from cluster.observe.view.format import with_verb
+from cluster.util.grammar import with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Evidence, Replica
 from cluster.values.observer.findings import Finding

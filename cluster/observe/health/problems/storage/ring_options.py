@@ -11,8 +11,8 @@ from cluster.observe.health.symptoms import Symptom
 from cluster.observe.state.assessment import Assessment
 from cluster.observe.state.data.ring_options import nodes_by_ring_options, prevailing_options
 from cluster.observe.state.nodes.service import has_wrong_options
-from cluster.observe.view.format import joined, with_verb
 from cluster.observe.view.model import NodeView
+from cluster.util.grammar import joined, with_verb
 from cluster.values.observer.findings import Finding
 from cluster.values.ring_options import differing_options, without_replicas
 

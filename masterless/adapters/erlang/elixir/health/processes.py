@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from cluster.observe.polling.diagnoses import Diagnosis
-from cluster.observe.view.format import counted, joined, with_verb
+from cluster.util.grammar import counted, joined, with_verb
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from masterless.adapters.erlang.commands import ShellSyntax

@@ -14,7 +14,7 @@ from typing import Final
 from cluster.observe.polling.diagnoses import Diagnosis
 from cluster.observe.polling.grouping import group_pairs
 from cluster.observe.rings.ring_ranges import fraction_with_different_owners, ownership_fractions
-from cluster.observe.view.format import counted, joined
+from cluster.util.grammar import counted, joined
 from cluster.util.percentages import format_percent
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding

@@ -10,8 +10,8 @@ from cluster.observe.health.verdict import verdict
 from cluster.observe.polling.errors import PollErrorKind
 from cluster.observe.polling.poll import Poll, PolledNode, PolledState
 from cluster.observe.sources.poll_facts import PollDiffer
-from cluster.observe.view.format import StatusLine
 from cluster.observe.view.model import OBSERVER, ClusterView
+from cluster.observe.view.status_line import StatusLine
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.observer.evidence import Evidence
 from cluster.values.snapshot import EngineInfo, SystemTraits
