@@ -13,7 +13,8 @@ from msgspec.structs import replace
 
 from cluster.config import MS, ProfileName
 from cluster.observe.sources.simulated_keys import with_result
-from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.sim.interactive.commands import UserAction
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import InteractiveSim

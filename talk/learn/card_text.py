@@ -9,7 +9,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.util.grammar import joined
 from cluster.values.members import NodeId
 from talk.deck.markdown import join_lines

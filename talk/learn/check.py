@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.observe.view.key_operation import describe_operation
+from cluster.observe.wording.key_operations import describe_operation
 from talk.learn.backends import LessonBackend
 from talk.learn.lesson import Lesson
 from talk.learn.session import TICK_US, LessonSession

@@ -14,8 +14,9 @@ from msgspec.structs import replace
 
 from cluster.lab.lab_facts import LabError
 from cluster.observe.view.key_inspection import KeyCopy
-from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.sim.stepping.gate import ActionSummary
 from cluster.sim.stepping.steps import StepCommand, StepState
 from cluster.values.fault_actions import FaultRequest, requested_fault

@@ -29,10 +29,11 @@ from cluster.observe.recording.rec_format import TimelineStatus
 from cluster.observe.recording.trouble_rows import trouble_list
 from cluster.observe.sources.simulated_keys import build_key_replicas, with_result
 from cluster.observe.view.key_inspection import KeyInspection
-from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView, Simulated
 from cluster.observe.view.screen_names import TABS_BY_NAME, ScreenName
 from cluster.observe.view.trouble import TroubleList
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.sim.interactive.commands import (
     AdvanceTime,
     ObserveKey,

@@ -8,9 +8,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.observe.state.rates import hot_key
-from cluster.observe.view.key_operation import truncate_label
 from cluster.observe.wording.quorums import quorum_rule
 from cluster.util.grammar import capitalized
+from cluster.util.printable import truncate_label
 from cluster.values.hot_key import HOT, HotKey
 from cluster.values.key_names import escape_key
 from cluster.values.key_requests import REQUESTS, KeyRequest, RequestVerb

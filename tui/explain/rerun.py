@@ -11,9 +11,9 @@ from typing import Final, Literal, NamedTuple
 
 from cluster.config import SECOND, ArchitectureName, TimeUs
 from cluster.experiments.compare.rerun import COMPARED_DESIGNS, Fate, WriteOutcome
-from cluster.observe.view.key_operation import printable_text, truncate_label
 from cluster.observe.view.model import ClusterView
 from cluster.util.grammar import counted
+from cluster.util.printable import printable_text, truncate_label
 from cluster.values.action_history import (
     ACTIONS_MAX,
     RECOVERY_US,

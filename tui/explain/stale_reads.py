@@ -14,15 +14,11 @@ from msgspec.structs import replace
 from cluster.observe.details.key_copies import key_copies
 from cluster.observe.details.key_detail import key_hash_partition_and_owners
 from cluster.observe.state.masters import architecture_of
-from cluster.observe.view.key_operation import (
-    KeyOperation,
-    MissedWrite,
-    StaleCause,
-    format_stored_value,
-)
+from cluster.observe.view.key_operation import KeyOperation, MissedWrite, StaleCause
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.own_writes import WriteFate
 from cluster.observe.wording.quorums import quorum_rule
+from cluster.util.printable import format_stored_value
 from cluster.values.key_requests import Quorums
 from cluster.values.members import NodeId
 from cluster.values.replicas import TOMBSTONE

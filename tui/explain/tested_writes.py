@@ -9,7 +9,8 @@ from cluster.observe.details.key_copies import KeyCopies
 from cluster.observe.details.key_writes import KeyWrite, version_id_of
 from cluster.observe.state.incident_accounts import IncidentAccount, unresolved_incidents
 from cluster.observe.state.nodes.liveness import has_exited_since
-from cluster.observe.view.key_operation import KeyOperation, printable_text
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.util.printable import printable_text
 from cluster.values.faults import IMPAIRING
 from tui.explain.stages import incident_unless_superseded, last_join_or_drain_at, scene_incident
 from tui.scene import Scene

@@ -23,12 +23,12 @@ from cluster.observe.details.counter_names import counter_names
 from cluster.observe.stories.trace_index import TraceIndex
 from cluster.observe.view.followed_key import FollowedKey
 from cluster.observe.view.key_inspection import KeyCopy, KeyInspection
-from cluster.observe.view.key_operation import printable_text
 from cluster.observe.view.status_line import StatusLine, Tone
 from cluster.observe.view.trace import Trace
 from cluster.protocol.records.versions import join_contexts
 from cluster.protocol.store.ring import key_hash, partition_of
 from cluster.util.grammar import counted, join_spaced
+from cluster.util.printable import printable_text
 from cluster.values.members import NodeId
 from cluster.values.replicas import Context, ReplicaJson, SiblingJson
 from cluster.values.snapshot import RingTable

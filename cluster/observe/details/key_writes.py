@@ -13,7 +13,7 @@ from cluster.facts.node import OperationFinished
 from cluster.observe.details.key_detail import value_text
 from cluster.observe.stories.message_wording import WRITE_OUTCOMES, WriteOutcome
 from cluster.observe.view.followed_key import FollowedKey, TracedWrite, has_only_tombstones
-from cluster.observe.view.key_operation import printable_text
+from cluster.util.printable import printable_text
 from cluster.values.members import NodeId
 from cluster.values.replicas import TOMBSTONE, ReplicaJson, SiblingJson
 from cluster.values.typed_text import typed_text

@@ -18,8 +18,8 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import PulseReported
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.state.nodes.stability import Instability
-from cluster.observe.view.key_operation import printable_text
 from cluster.util.grammar import joined
+from cluster.util.printable import printable_text
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RECENT_US
 

@@ -10,8 +10,9 @@ from msgspec.structs import replace
 from cluster.client.errors import ClientError, OutcomeUnknownError, RequestError
 from cluster.client.protocol import DOES_NOT_FIT
 from cluster.client.results import KeyList, ReadResult
-from cluster.observe.view.key_operation import TYPED_VALUE_DETAIL, KeyOperation, format_stored_value
+from cluster.observe.view.key_operation import TYPED_VALUE_DETAIL, KeyOperation
 from cluster.observe.view.model import ClusterView
+from cluster.util.printable import format_stored_value
 from cluster.util.text_files import SecretError
 from cluster.values.members import NodeId
 from cluster.values.typed_text import typed_text

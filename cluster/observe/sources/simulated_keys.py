@@ -9,7 +9,6 @@ from cluster.observe.view.key_operation import (
     TYPED_VALUE_DETAIL,
     KeyOperation,
     KeyOutcome,
-    format_stored_value,
     pending_operation,
 )
 from cluster.protocol.messages import ReadResponse, Refusal, WriteResponse
@@ -17,6 +16,7 @@ from cluster.protocol.records.merged_values import readable_values
 from cluster.protocol.records.versions import Versions
 from cluster.runtime.http_api.routes_kv import replica_to_json
 from cluster.sim.interactive.manual_requests import RequestResult
+from cluster.util.printable import format_stored_value
 from cluster.values.members import NodeId
 
 

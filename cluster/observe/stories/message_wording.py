@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
 from cluster.facts.node import OperationFinished, Outcome
-from cluster.observe.view.key_operation import KeyOperation, printable_text, truncate_label
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.util.printable import printable_text, truncate_label
 from cluster.values.key_names import escape_key
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId

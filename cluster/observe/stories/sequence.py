@@ -70,9 +70,10 @@ from cluster.observe.stories.story import (
     failure_reason,
     operation_kind,
 )
-from cluster.observe.view.key_operation import KeyOperation, describe_missed_write
+from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.message_rates import message_family_of
 from cluster.observe.view.model import ClusterView
+from cluster.observe.wording.key_operations import describe_missed_write
 from cluster.util.grammar import capitalized, counted, joined
 from cluster.util.memo import IdentityCache
 from cluster.util.quantities import LATENCY_MIN_US, latency

@@ -30,8 +30,8 @@ from cluster.facts.node import (
     SuspicionRaised,
 )
 from cluster.observe.stories.trace_index import TraceIndex, suspected_member
-from cluster.observe.view.key_operation import without_outcome
 from cluster.observe.view.message_rates import message_family_of
+from cluster.observe.wording.key_operations import without_outcome
 from cluster.util.memo import IdentityCache
 from cluster.values.key_names import KeyName, is_about_key, key_label
 from cluster.values.members import MemberState, NodeId

@@ -37,10 +37,11 @@ from cluster.observe.stories.story import (
     operation_result,
     reported_member_states,
 )
-from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.status_line import StatusLine, Tone
 from cluster.observe.wording.event_log import fault_fact_text
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.util.grammar import counted, join_spaced, joined
 from cluster.util.quantities import after_latency, duration, latency
 from cluster.values.key_names import key_label

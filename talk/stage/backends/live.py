@@ -27,8 +27,9 @@ from cluster.observe.sources.demo import DemoSource, send_request
 from cluster.observe.sources.live import LiveSource
 from cluster.observe.sources.own_clusters import ClusterListing
 from cluster.observe.view.key_inspection import KeyCopy
-from cluster.observe.view.key_operation import KeyOperation, describe_operation, pending_operation
+from cluster.observe.view.key_operation import KeyOperation, pending_operation
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.runtime import clock
 from cluster.runtime.http_api.http_client import HttpApiClient, HttpApiError
 from cluster.runtime.tasks import cancel_and_wait

@@ -19,8 +19,9 @@ from cluster.facts.envelope import Fact
 from cluster.lab.lab_facts import LabError
 from cluster.observe.sources.simulated_keys import build_key_replicas, with_result
 from cluster.observe.view.key_inspection import KeyCopy
-from cluster.observe.view.key_operation import KeyOperation, describe_operation, pending_operation
+from cluster.observe.view.key_operation import KeyOperation, pending_operation
 from cluster.observe.view.model import ClusterView
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.protocol.inputs import HoldCommand
 from cluster.protocol.store.ring import build_architecture_ring
 from cluster.sim.interactive.commands import RequestResult, Setup, UserAction

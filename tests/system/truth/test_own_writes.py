@@ -14,8 +14,9 @@ from cluster.facts.observer import DisksAudited
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import assess_health
 from cluster.observe.sources.simulated_keys import with_result
-from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.protocol.messages import DeleteRequest, ReadResponse
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.interactive.commands import Setup

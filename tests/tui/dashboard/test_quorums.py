@@ -11,8 +11,9 @@ from cluster.config import SECOND
 from cluster.lab.cluster_file import load_or_save_replica_count
 from cluster.lab.lab_facts import LabError
 from cluster.observe.sources.simulated_keys import with_result
-from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import InteractiveSim

@@ -8,7 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.observe.details.key_detail import key_hash_partition_and_owners
-from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.values.members import NodeId
 from tests.tui.story import QUIET, view_at
 from tui.explain.stale_reads import annotate_stale_read

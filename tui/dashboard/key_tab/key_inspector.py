@@ -37,11 +37,11 @@ from cluster.observe.view.key_inspection import (
     ListedKey,
     StoredKeys,
 )
-from cluster.observe.view.key_operation import truncate_label
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.wording.external_systems import unavailable_reason
 from cluster.runtime import clock
 from cluster.runtime.http_api.http_client import HttpApiClient, HttpApiError, key_url_path
+from cluster.util.printable import truncate_label
 from cluster.util.undecodable import UNDECODABLE
 from cluster.values.key_names import escape_key, is_text
 from cluster.values.members import Address, NodeId

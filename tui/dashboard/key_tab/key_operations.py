@@ -14,8 +14,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.observe.details.key_detail import key_hash_partition_and_owners
+from cluster.observe.sources.key_store import KeyStore
 from cluster.observe.state.data.coverage import most_common_ring
-from cluster.observe.view.key_operation import KeyOperation, KeyStore
+from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
 from cluster.runtime.tasks import TaskSet
 from cluster.values.key_names import is_text

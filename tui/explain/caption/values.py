@@ -12,7 +12,7 @@ from cluster.observe.details.key_writes import unquoted_text
 from cluster.observe.details.short_values import shortened
 from cluster.observe.state.nodes.liveness import are_stopped
 from cluster.observe.view.episodes.model import OBSERVATION_US
-from cluster.observe.view.key_operation import without_outcome
+from cluster.observe.wording.key_operations import without_outcome
 from cluster.util.grammar import counted, singular_or_plural
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId

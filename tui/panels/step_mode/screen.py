@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.observe.view.key_operation import describe_operation
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.sim.stepping.steps import StepState
 from tui.chrome.layout import body_box
 from tui.chrome.painter import paint_tab_row, paint_timeline_and_footer

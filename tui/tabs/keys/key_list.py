@@ -17,8 +17,8 @@ from cluster.observe.details.busiest_keys import rank_keys
 from cluster.observe.details.key_detail import KEY_TARGET
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.key_inspection import KeyInspection, KeyLabelKind, ListedKey
-from cluster.observe.view.key_operation import truncate_label
 from cluster.util.grammar import counted, join_spaced
+from cluster.util.printable import truncate_label
 from cluster.util.text_width import text_width
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, RemainingBox, first_fitting, fit, paint_panel

@@ -15,9 +15,11 @@ from cluster.observe.details.key_detail import key_history
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.followed_key import FollowedKey
 from cluster.observe.view.key_inspection import KeyInspection, KeyReadResult
-from cluster.observe.view.key_operation import KeyOperation, describe_operation, truncate_label
+from cluster.observe.view.key_operation import KeyOperation
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.observe.wording.quorums import quorum_rule
 from cluster.util.grammar import join_spaced
+from cluster.util.printable import truncate_label
 from tui.chrome.layout import body_box
 from tui.chrome.painter import paint_chrome
 from tui.draw.frame import ColourRole, Frame

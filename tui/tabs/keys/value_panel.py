@@ -25,10 +25,10 @@ from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.data.placement import PartitionLocation, locate_key
 from cluster.observe.state.masters import architecture_of, master_role
 from cluster.observe.view.key_inspection import KeyInspection
-from cluster.observe.view.key_operation import truncate_label
 from cluster.observe.wording.external_systems import unavailable_reason
 from cluster.util.glyphs import SETS
 from cluster.util.memo import IdentityCache
+from cluster.util.printable import truncate_label
 from cluster.util.text_width import text_width
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId

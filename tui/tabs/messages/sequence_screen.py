@@ -19,9 +19,9 @@ from cluster.observe.stories.story_list import (
 from cluster.observe.stories.story_playback import earlier_period_label, is_caused_by_netsplit
 from cluster.observe.stories.story_text import summarize_trace, summary_sentences, trace_title
 from cluster.observe.stories.trace_index import TraceIndex
-from cluster.observe.view.key_operation import truncate_label
 from cluster.observe.view.model import ClusterView
 from cluster.util.grammar import counted
+from cluster.util.printable import truncate_label
 from cluster.util.text_width import text_width
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel

@@ -16,9 +16,9 @@ from cluster.observe.health.problems.nodes.absent_nodes import (
 from cluster.observe.health.rule import Rule
 from cluster.observe.health.statements import SHORT_NAMES_MAX, sorted_nodes
 from cluster.observe.state.assessment import Assessment
-from cluster.observe.view.key_operation import printable_text
 from cluster.observe.view.model import NodeView
 from cluster.util.grammar import capitalized, counted, joined
+from cluster.util.printable import printable_text
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.request_counts import sum_by_reason

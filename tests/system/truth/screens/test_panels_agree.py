@@ -13,10 +13,11 @@ from cluster.observe.state.rates import current_rate
 from cluster.observe.stories.sequence import sequence_diagram_of
 from cluster.observe.stories.story import CausalTrace, build_trace, operation_result, trace_roots
 from cluster.observe.stories.trace_index import TraceIndex
-from cluster.observe.view.key_operation import KeyOperation, describe_operation
+from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.message_rates import FAMILY_RATES, message_family_of
 from cluster.observe.view.model import ClusterView, EventLine
 from cluster.observe.wording.event_rows import merge_lines
+from cluster.observe.wording.key_operations import describe_operation
 from cluster.sim.interactive.commands import Setup
 from cluster.sim.interactive.session import InteractiveSim
 from cluster.values.members import NodeId

@@ -12,15 +12,11 @@ from msgspec.structs import replace
 from textual.events import Paste
 
 from cluster.observe.view.key_inspection import KeyCopy, KeyReadResult
-from cluster.observe.view.key_operation import (
-    KeyOperation,
-    KeyOutcome,
-    describe_operation,
-    format_stored_value,
-    timeline_label,
-)
+from cluster.observe.view.key_operation import KeyOperation, KeyOutcome
 from cluster.observe.view.model import ClusterView
+from cluster.observe.wording.key_operations import describe_operation, timeline_label
 from cluster.protocol.store.ring import partition_of
+from cluster.util.printable import format_stored_value
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import NodeId
 from cluster.values.replicas import ReplicaJson

@@ -28,12 +28,12 @@ from cluster.observe.state.nodes.service import is_waiting_to_join
 from cluster.observe.state.observed import ring_availability, ring_title
 from cluster.observe.state.system import traits_of
 from cluster.observe.view.followed_key import includes
-from cluster.observe.view.key_operation import truncate_label
 from cluster.observe.wording.commands import (
     accept_loss_command,
 )
 from cluster.util.grammar import counted, joined, singular_or_plural, with_verb
 from cluster.util.percentages import format_percent
+from cluster.util.printable import truncate_label
 from cluster.util.quantities import duration
 from cluster.values.key_names import escape_key
 from cluster.values.members import NodeId
