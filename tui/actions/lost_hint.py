@@ -54,7 +54,9 @@ def is_safe_to_lose_hint(view: ClusterView, now: int) -> bool:
 
 def faulty_nodes(view: ClusterView) -> set[NodeId]:
     """Return the subjects of the active faults. A fault of the whole network has an empty name."""
-    return {e.subject for e in view.casebook.lives.all_faults if e.kind not in ("join", "leave")}
+    return {
+        e.subject for e in view.incident_log.lives.all_faults if e.kind not in ("join", "leave")
+    }
 
 
 def replicas_of(view: ClusterView, key: str) -> tuple[NodeId, ...]:

@@ -240,7 +240,7 @@ def _network_fault_forecasts(scene: Scene) -> list[TimedForecast]:
     """Return forecast entries for packet loss and delays. These faults last until an operator stops
     them.
     """
-    faults = scene.view.casebook.lives.faults
+    faults = scene.view.incident_log.lives.faults
     late = sorted({f.subject for f in faults if f.kind == "delay"}, key=natural_sort_key)
     lossy = sorted({f.subject for f in faults if f.kind == "loss"}, key=natural_sort_key)
     effects: dict[str, str] = {}
@@ -253,7 +253,7 @@ def _network_fault_forecasts(scene: Scene) -> list[TimedForecast]:
     for command, effect in effects.items():
         hint = f" ({command} nothing stops it)" if can_user_inject_faults(scene) else ""
         due.append((0, EventForecast(when, f"{effect} on purpose{hint}", short=effect)))
-    if scene.view.casebook.network_fault and not due:
+    if scene.view.incident_log.network_fault and not due:
         due.append((0, EventForecast("until the network is repaired", "probes are lost or late")))
     return due
 
@@ -351,7 +351,7 @@ def _declared_dead_forecasts(scene: Scene, membership: MemberViews) -> list[Time
         event = f"{name} is declared dead, unless it responds"
         timed = _countdown_forecast(now, first.since, first.deadline, event)
         due.append((first.deadline, replace(timed, stage="dead", nodes=(name,))))
-    if scene.view.casebook.network_fault:
+    if scene.view.incident_log.network_fault:
         return due  # The suspicions of running nodes come and go at random.
     for by, suspicions in accused.items():
         first = min(suspicions.values(), key=lambda b: b.deadline)
@@ -436,7 +436,7 @@ def _hint_delivery_forecasts(scene: Scene, assessment: Assessment) -> list[Timed
     membership = assessment.membership
     waiting, across, refused, deliverable = (Counter[NodeId]() for _ in range(4))
     cuts = [{*link} for link in links_cut_one_way(scene.view)]  # A delivery needs both directions.
-    accusers = {} if scene.view.casebook.network_fault else membership.suspicions
+    accusers = {} if scene.view.incident_log.network_fault else membership.suspicions
     excluded = _excluded_nodes(membership)
     for target, pending in pending_hints(assessment.live_nodes, scene.now).items():
         side = assessment.side_of(target)

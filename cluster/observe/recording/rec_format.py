@@ -270,7 +270,9 @@ class FactChunker:
             (m.at, m.label): m for m in view.marks if (m.at, m.label) not in self._stored_marks
         }
         cause_indexes = (
-            fact_indexes_of_marks(set(new_marks), self._view.casebook, facts) if new_marks else {}
+            fact_indexes_of_marks(set(new_marks), self._view.incident_log, facts)
+            if new_marks
+            else {}
         )
         for name, mark in new_marks.items():
             former = removed.get((mark.at, mark.kind))

@@ -63,7 +63,7 @@ async def first_view(history: Sequence[Fact], streamed: Sequence[Fact]) -> Clust
     # Discarded facts are no loss of this observer, and a node's last snapshot dates its stream.
     events = (each for each in history if not isinstance(each.payload, FactsLost | SnapshotTaken))
     facts = prepend_history(events, streamed)
-    view = ClusterView(casebook=log_before_history(streamed))
+    view = ClusterView(incident_log=log_before_history(streamed))
     for start in range(0, len(facts), _FACTS_PER_BATCH):
         view = fold(view, facts[start : start + _FACTS_PER_BATCH])
         await asyncio.sleep(0)

@@ -41,7 +41,7 @@ class HistoryReader:
         self._restart = find_cluster_restart(past)
         latest = {each.node: each for each in past if isinstance(each.payload, SnapshotTaken)}
         launcher = with_launcher(fold(ClusterView(), list(latest.values()))).launcher
-        self._view = ClusterView(casebook=log_before_history(past), launcher=launcher)
+        self._view = ClusterView(incident_log=log_before_history(past), launcher=launcher)
         self._read_past(past)
         if past:
             self._view = with_former_masters(self._view, past)

@@ -755,7 +755,7 @@ class ClusterView(Struct, frozen=True, gc=False):
     """Number of facts that the dashboard missed."""
     lost_at: int = 0
     """The time at which a fact was last missed."""
-    casebook: IncidentLog = IncidentLog()
+    incident_log: IncidentLog = msgspec.field(name="casebook", default=IncidentLog())
     """The analysis state from which `incidents` is derived."""
     sample: WatchSampled | None = None
     """If only some nodes are watched, which they are, and the totals over all nodes."""

@@ -160,7 +160,9 @@ def began_again(*restarted: NodeId, refused_at: int = 0) -> ClusterView:
         rows[name] = replace(node, beliefs=beliefs, other_secrets=drops, started_at=began)
         if name in restarted:
             rows[name] = replace(rows[name], epoch=node.epoch + 1, started_at=three.at - 5 * SECOND)
-    return replace(three, nodes=rows, casebook=IncidentLog())  # The log has the old member lists.
+    return replace(
+        three, nodes=rows, incident_log=IncidentLog()
+    )  # The log has the old member lists.
 
 
 def two_of_one_name() -> ClusterView:
@@ -276,7 +278,7 @@ def _marked_dead_while_running() -> Moment:
             for other, belief in node.beliefs.items()
         }
         view = changed(view, name, beliefs=beliefs, started_at=node.started_at - 60 * SECOND)
-    return _latest(replace(view, casebook=IncidentLog()))
+    return _latest(replace(view, incident_log=IncidentLog()))
 
 
 def _new_disks() -> Moment:

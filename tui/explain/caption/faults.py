@@ -72,7 +72,7 @@ def split_caption(side: Iterable[NodeId]) -> Caption:
 
 def packet_loss(moment: Moment) -> Caption | None:
     has_stopped_node = any(state.cause for state in moment.states.values())
-    network = moment.view.casebook.network_fault
+    network = moment.view.incident_log.network_fault
     is_inferred = network is not None and not network.fault
     if has_stopped_node or not (is_inferred or moment.subjects_of("loss")):
         return None  # A node that has really stopped must not be explained as a false alarm.
@@ -99,7 +99,7 @@ def host_fault(moment: Moment) -> Caption | None:
     """Explain the latest injected fault of a running node's disk or clock, in the words of its row."""
     faults = [
         fault
-        for fault in moment.view.casebook.lives.host_faults
+        for fault in moment.view.incident_log.lives.host_faults
         if fault.subject in moment.states and moment.liveness_of(fault.subject) == "running"
     ]
     if not faults:

@@ -212,7 +212,7 @@ def _vacancy_findings(assessment: Assessment) -> Iterator[Finding]:
     if last := last_ended_master_term(view):
         age = f" for {duration(assessment.now - last.ended)}"
         # A fault of every link can depose any master.
-        if not (view.casebook.network_fault and last.node in assessment.membership.observers):
+        if not (view.incident_log.network_fault and last.node in assessment.membership.observers):
             cause, nodes = f"{last.node} {_absence_reason(assessment, last.node)}", [last.node]
     if count < assessment.write_quorum:
         cause = f"{alive}, and {assessment.write_quorum} are needed"

@@ -50,7 +50,7 @@ def check_operations(assessment: Assessment) -> Iterator[Finding]:
     # The nodes' own counts don't show whether the failures continue.
     verb = "fail" if failures.span_us == SPAN_US else "failed"
     impact = f"Reads or writes {verb} at {joined(failures.nodes)}"
-    if assessment.view.casebook.network_fault:
+    if assessment.view.incident_log.network_fault:
         impact = f"Reads or writes {verb} on an unreliable network"
     impact += _leading_code(failing, "keys")
     yield Finding(

@@ -192,7 +192,7 @@ def member_agreement(view: ClusterView, now: int) -> MemberViews:
     many times.
     """
     return _AGREEMENT_CACHE.get(
-        view, now, lambda: compare_member_lists(view.nodes, now, view.casebook)
+        view, now, lambda: compare_member_lists(view.nodes, now, view.incident_log)
     )
 
 

@@ -59,7 +59,7 @@ def diagnose_nodes(view: ClusterView, now: int) -> dict[NodeId, Diagnosis]:
 
 def delayed_nodes(view: ClusterView) -> set[NodeId]:
     """Return the nodes that have an injected delay, unless every node has one."""
-    lives = view.casebook.lives
+    lives = view.incident_log.lives
     if lives.injected_network_fault == "delay":
         return set()
     return {fault.subject for fault in lives.faults if fault.kind == "delay"}
@@ -67,13 +67,13 @@ def delayed_nodes(view: ClusterView) -> set[NodeId]:
 
 def slowed_disks(view: ClusterView) -> dict[NodeId, int]:
     """Return the injected delay of each node's commits, in microseconds."""
-    faults = view.casebook.lives.host_faults
+    faults = view.incident_log.lives.host_faults
     return {each.subject: each.amount * MS for each in faults if each.kind == "slow disk"}
 
 
 def had_slowed_disk(view: ClusterView, name: NodeId, now: int) -> bool:
     """Return whether a node's measurements still include an injected delay that has ended."""
-    healed_at = view.casebook.lives.node(name).healed_faults.get("slow disk")
+    healed_at = view.incident_log.lives.node(name).healed_faults.get("slow disk")
     return healed_at is not None and now - healed_at < RECENT_US
 
 
@@ -82,7 +82,7 @@ def slow_nodes(view: ClusterView, now: int) -> set[NodeId]:
     of their own.
     """
     slow = {name for name, each in diagnose_nodes(view, now).items() if each in SLOW}
-    lives = view.casebook.lives
+    lives = view.incident_log.lives
     slow.update(delayed_nodes(view))
     healed = {name for name, node in lives.nodes.items() if node.is_catching_up_after("delay", now)}
     if not healed.issuperset(lives.live_nodes):

@@ -227,7 +227,7 @@ def test_only_related_lapses_form_a_period(lapses, subjects) -> None:
 def test_a_node_that_has_dropped_its_stalls_blames_no_link() -> None:
     cluster = WatchedCluster(Scenario("cut", node="n3", nodes=3)).run_fault(15)
     assert recent_periods(cluster.view, cluster.now)
-    lives = cluster.view.casebook.lives
+    lives = cluster.view.incident_log.lives
     stalls = tuple(Stall(cluster.now + n, cluster.now + n + 1, 1) for n in range(ENTRIES_MAX))
     busy = replace(lives.node("n3"), links=replace(lives.node("n3").links, stalls=stalls))
     lapses = lapses_of(replace(lives, nodes={**lives.nodes, "n3": busy}))

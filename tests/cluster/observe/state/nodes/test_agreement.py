@@ -164,7 +164,7 @@ def test_isolated_node_takes_the_state_that_other_nodes_report() -> None:
         n1: replace(view.nodes[n1], beliefs=view.nodes[n1].beliefs | {n2: apart}),
         n2: replace(view.nodes[n2], beliefs=view.nodes[n2].beliefs | {n1: back}),
     }
-    lonely = replace(view, nodes=view.nodes | cut, casebook=IncidentLog())
+    lonely = replace(view, nodes=view.nodes | cut, incident_log=IncidentLog())
     assert split_sides(lonely, at) == (("n3", "n4", "n5"), ("n1",), ("n2",))
     assert [s.word for s in node_states(lonely, at).values()] == ["dead", "dead"] + ["alive"] * 3
 
