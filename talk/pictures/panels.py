@@ -67,7 +67,7 @@ def paint_membership(scene: Scene, width: int, height: int) -> Frame:
     paint_matrix_panel(frame, scene, Box(0, 0, width, height))
     links = {
         " – ".join(sorted((fault.subject, peer)))
-        for fault in scene.view.incident_log.lives.faults
+        for fault in scene.view.incident_log.cluster.faults
         if fault.kind == "cut"
         for peer in fault.peers
     }

@@ -55,7 +55,7 @@ def is_safe_to_lose_hint(view: ClusterView, now: int) -> bool:
 def faulty_nodes(view: ClusterView) -> set[NodeId]:
     """Return the subjects of the active faults. A fault of the whole network has an empty name."""
     return {
-        e.subject for e in view.incident_log.lives.all_faults if e.kind not in ("join", "leave")
+        e.subject for e in view.incident_log.cluster.all_faults if e.kind not in ("join", "leave")
     }
 
 

@@ -43,7 +43,7 @@ def _active_incidents(scene: Scene) -> list[IncidentAccount]:
 
 
 def _has_packet_loss(view: ClusterView) -> bool:
-    return any(fault.kind == "loss" for fault in view.incident_log.lives.faults)
+    return any(fault.kind == "loss" for fault in view.incident_log.cluster.faults)
 
 
 def is_unrelated(scene: Scene, trace: CausalTrace) -> bool:

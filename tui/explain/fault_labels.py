@@ -24,7 +24,7 @@ def labels_of(fault: ActiveFault) -> Labels:
 
 def host_fault_labels(view: ClusterView, name: NodeId) -> list[Labels]:
     """Return a label for each fault of a node's disk and clock, and one for its corrupt records."""
-    faults = view.incident_log.lives.host_faults
+    faults = view.incident_log.cluster.host_faults
     labels = [labels_of(fault) for fault in faults if fault.subject == name]
     keys = [each.key for each in view.damaged_records if each.node == name and not each.repaired_at]
     if keys:

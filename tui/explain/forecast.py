@@ -240,7 +240,7 @@ def _network_fault_forecasts(scene: Scene) -> list[TimedForecast]:
     """Return forecast entries for packet loss and delays. These faults last until an operator stops
     them.
     """
-    faults = scene.view.incident_log.lives.faults
+    faults = scene.view.incident_log.cluster.faults
     late = sorted({f.subject for f in faults if f.kind == "delay"}, key=natural_sort_key)
     lossy = sorted({f.subject for f in faults if f.kind == "loss"}, key=natural_sort_key)
     effects: dict[str, str] = {}

@@ -80,7 +80,9 @@ def _has_foreign_fault(history: ActionHistory, view: ClusterView, now: TimeUs) -
     if any(fault.row.affects_network for fault in history.active):
         return False
     changed_at = max((at for at, _ in history.actions), default=0)
-    is_reported = any(FAULTS[each.kind].affects_network for each in view.incident_log.lives.faults)
+    is_reported = any(
+        FAULTS[each.kind].affects_network for each in view.incident_log.cluster.faults
+    )
     return is_reported and now - changed_at > _REPORT_DELAY_US
 
 

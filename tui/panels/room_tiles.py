@@ -217,7 +217,9 @@ def _in_order_of_arrival(scene: Scene, node: NodeId, cells: list[RoomCell]) -> l
 
 def group_by_netsplit_side(scene: Scene, names: list[NodeId]) -> list[list[NodeId]]:
     """Group the nodes by their side of the injected netsplits, even before the nodes detect them."""
-    splits = [fault for fault in scene.view.incident_log.lives.faults if fault.kind == "partition"]
+    splits = [
+        fault for fault in scene.view.incident_log.cluster.faults if fault.kind == "partition"
+    ]
     sides: dict[tuple[bool, ...], list[NodeId]] = {}
     for name in names:
         sides.setdefault(tuple(name in split.peers for split in splits), []).append(name)

@@ -22,7 +22,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, cast, get_args
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.false_reports import (
@@ -78,7 +78,7 @@ class IncidentLog(Struct, frozen=True):
     """All incidents, oldest first, and the cluster state from which they are derived."""
 
     incidents: tuple[Incident, ...] = ()
-    lives: ObservedCluster = ObservedCluster()
+    cluster: ObservedCluster = field(name="lives", default=ObservedCluster())
     looked: int = 0
     """Time at which the rules were last applied to all open incidents, in microseconds."""
     restless: frozenset[NodeId] = frozenset()
@@ -107,7 +107,7 @@ def log_before_history(facts: Iterable[Fact]) -> IncidentLog:
     """
     for fact in facts:
         if isinstance(fact.payload, SnapshotTaken):
-            return IncidentLog(lives=ObservedCluster(architecture=fact.payload.architecture))
+            return IncidentLog(cluster=ObservedCluster(architecture=fact.payload.architecture))
     return IncidentLog()
 
 
@@ -119,19 +119,19 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     if isinstance(payload, SiblingsKept | NameWon):
         return replace(log, incidents=tuple(with_merge_conflict(i, payload) for i in log.incidents))
     if isinstance(payload, WritesDiscarded):
-        if log.lives.node(fact.node).architecture == "majority":
+        if log.cluster.node(fact.node).architecture == "majority":
             return log  # An elected master discards only writes that it never acknowledged.
         return replace(
             log, incidents=_with_discarded_writes(log.incidents, fact.node, payload.count)
         )
     if type(payload) in OBSERVED_KINDS:
-        cluster = apply_fact_to_cluster(log.lives, fact, cast("ObservedPayload", payload))
-    elif isinstance(payload, ElectionPayload) and log.lives.node(fact.node).elected is not None:
-        cluster = apply_election_fact(log.lives, fact, payload)
+        cluster = apply_fact_to_cluster(log.cluster, fact, cast("ObservedPayload", payload))
+    elif isinstance(payload, ElectionPayload) and log.cluster.node(fact.node).elected is not None:
+        cluster = apply_election_fact(log.cluster, fact, payload)
     else:
         return log
     if isinstance(payload, RingChanged):
-        incidents = with_unavailable_partitions(log.incidents, log.lives, fact.node, payload.ring)
+        incidents = with_unavailable_partitions(log.incidents, log.cluster, fact.node, payload.ring)
     else:
         incidents = open_incidents(log.incidents, cluster, fact)
     if isinstance(payload, PulseReported) and payload.held_timers:
@@ -208,7 +208,7 @@ def _is_routine_report(log: IncidentLog, cluster: ObservedCluster, fact: Fact) -
         return False
     if fact.at >= log.looked + REEVALUATE_INTERVAL_US:
         return False
-    return not _node_state_changed(log.lives.node(fact.node), cluster.node(fact.node))
+    return not _node_state_changed(log.cluster.node(fact.node), cluster.node(fact.node))
 
 
 def _subjects_to_evaluate(
@@ -217,7 +217,7 @@ def _subjects_to_evaluate(
     """Return the subjects of the open incidents that are new, that the previous fact changed, or
     that this fact can affect.
     """
-    scope = affected_incidents(log.lives, cluster, fact)
+    scope = affected_incidents(log.cluster, cluster, fact)
     open_ = [incident for incident in incidents if not incident.ended]
     subjects = {i.subject for i in open_ if i.subject in log.restless or scope.includes(i)}
     if incidents is not log.incidents:

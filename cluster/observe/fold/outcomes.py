@@ -82,8 +82,8 @@ def _assess_ended_stages(
         stages[stages.index(stage)] = replace(stage, missing=len(missing))
         incident = replace(incident, stages=tuple(stages))
         if name == "one view":
-            own = missing & _partitions_at_stake(incident, log.lives)
-            if incident.wiped and not reported_as_missing(log.lives, stage.witness):
+            own = missing & _partitions_at_stake(incident, log.cluster)
+            if incident.wiped and not reported_as_missing(log.cluster, stage.witness):
                 own = missing  # The nodes that knew the holders have lost their disks too.
             own -= _lost_earlier(incident, log.incidents)
             incident = replace(incident, unrestored=tuple(sorted(own)))

@@ -16,7 +16,7 @@ FORMING_MAX_US: Final = 30 * SECOND
 def is_forming(view: ClusterView, now: int) -> bool:
     """Return whether a young cluster isn't healthy yet, although it has had no fault."""
     had_fault = any(mark.kind == "fault" and mark.change is None for mark in view.marks)
-    if had_fault or view.incidents or view.incident_log.lives.all_faults:
+    if had_fault or view.incidents or view.incident_log.cluster.all_faults:
         return False
     is_young = now - first_start(view.nodes.values(), default=now) < FORMING_MAX_US
     return is_young and cluster_state(view, now) != "HEALTHY"

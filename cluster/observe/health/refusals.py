@@ -122,7 +122,7 @@ def has_saved_writes(view: ClusterView, now: int, span_us: int) -> bool:
 
 def _last_detection_at(view: ClusterView, name: NodeId) -> int:
     """Return the time at which a node last began to suspect a peer that is still absent, or 0."""
-    opinions = view.incident_log.lives.node(name).opinions.values()
+    opinions = view.incident_log.cluster.node(name).opinions.values()
     absent = [each for each in opinions if each.reports_failure]
     return max((each.suspected_at or each.since for each in absent), default=0)
 
@@ -146,7 +146,9 @@ def _last_leftover_at(view: ClusterView, service: RequestService) -> int:
     """Return the time by which the requests from before the last heal or return have timed out, or 0
     while a fault remains. The member lists show that return even to an observer without history.
     """
-    is_injected = any(FAULTS[each.kind].affects_network for each in view.incident_log.lives.faults)
+    is_injected = any(
+        FAULTS[each.kind].affects_network for each in view.incident_log.cluster.faults
+    )
     if is_injected or view.incident_log.network_fault or instabilities(view, view.at):
         return 0
     returned_at = last_heal_at(view, view.nodes)

@@ -99,7 +99,7 @@ class HistoryLog:
     def add(self, facts: Sequence[Fact], view: ClusterView, now: int) -> None:
         """Take the next facts, and the view after them."""
         _add_view(self._history, view)
-        self._periods.add(facts, view.incident_log.lives, now)
+        self._periods.add(facts, view.incident_log.cluster, now)
         self._memories.add(facts, view, now)
 
     def check(self, view: ClusterView, now: int) -> None:

@@ -89,7 +89,7 @@ class PeriodCollector:
     ) -> list[UnstablePeriod]:
         """Return the periods at the end of the history. An injected fault causes none."""
         known = dict(self._lapses)
-        _add_lapses(known, lapses_of(view.incident_log.lives))
+        _add_lapses(known, lapses_of(view.incident_log.cluster))
         lapses = list(known.values())
         for fault in (each for each in incidents if each.fault):
             lapses = [e for e in lapses if e.ended < fault.began or e.began > (fault.ended or now)]

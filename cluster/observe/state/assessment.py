@@ -331,7 +331,7 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     is_external = engine_info(view) is not None
     diagnoses = diagnose_nodes(view, now)
     refusing = tuple(name for name, each in diagnoses.items() if each == "disk-error")
-    has_faulty_links = any(FAULTS[f.kind].affects_network for f in view.incident_log.lives.faults)
+    has_faulty_links = any(FAULTS[f.kind].affects_network for f in view.incident_log.cluster.faults)
     missing_writes: set[NodeId] = set()
     if ring is not None and not is_external:
         missing_writes.update(name for name, each in diagnoses.items() if each in FAILED_DISK)

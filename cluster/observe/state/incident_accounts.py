@@ -364,7 +364,7 @@ def _adjust_stage_end_for_netsplit(
         period = incident.subject, stage.began, stage.ended
         declared = _DECLARED.get(view.events, period, death_log_times) | declared
     if not all(name in declared for name in others):
-        opinions = view.incident_log.lives.status_by_observer(incident.subject)
+        opinions = view.incident_log.cluster.status_by_observer(incident.subject)
         if not all(n in opinions and DEAD <= opinions[n].state <= REMOVED for n in others):
             return stage
         if any(opinions[name].state is not DEAD for name in others):
@@ -419,6 +419,6 @@ def _failover_stage(view: ClusterView, now: int, incident: Incident | None) -> I
 def _has_lost_its_master(view: ClusterView) -> bool:
     """Return whether every term has ended. The term of an unread master only seems to have."""
     terms = view.court.terms
-    if not terms or view.incident_log.lives.runs_unobserved(terms[-1].node):
+    if not terms or view.incident_log.cluster.runs_unobserved(terms[-1].node):
         return False
     return all(term.ended for term in terms)

@@ -11,7 +11,7 @@ from cluster.values.members import NodeId
 def blocked_links(view: ClusterView) -> dict[tuple[NodeId, NodeId], None]:
     """Return the (sender, receiver) pairs whose packets a cut drops, as an ordered set."""
     blocked: dict[tuple[NodeId, NodeId], None] = {}
-    for fault in view.incident_log.lives.faults:
+    for fault in view.incident_log.cluster.faults:
         for peer in (fault.peers or view.nodes) if fault.kind == "cut" else ():
             if peer in view.nodes and peer != fault.subject:
                 if fault.direction != "in":
@@ -37,7 +37,7 @@ def links_cut_both_ways(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
     running = {name for name, node in view.nodes.items() if not node.has_closed_port}
     links = {
         (min(fault.subject, peer), max(fault.subject, peer))
-        for fault in view.incident_log.lives.faults
+        for fault in view.incident_log.cluster.faults
         if fault.kind == "cut" and fault.direction == "both" and fault.id.node not in view.nodes
         for peer in fault.peers
     }
@@ -46,5 +46,5 @@ def links_cut_both_ways(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
 
 def last_heal_at(view: ClusterView, names: Iterable[NodeId]) -> int:
     """Return the time at which a cut, or an injected fault of one of these nodes, last ended, or 0."""
-    lives = view.incident_log.lives
-    return max([lives.healed_at, *(lives.node(name).healed_at for name in names)])
+    cluster = view.incident_log.cluster
+    return max([cluster.healed_at, *(cluster.node(name).healed_at for name in names)])

@@ -33,7 +33,7 @@ def impaired_requests(
 ) -> tuple[list[Fact], list[Fact]]:
     """Return the writes and the reads with a replica that is faulty, or absent for their node."""
     faulty = {name for name, state in node_states(view, now).items() if not state.healthy}
-    faulty.update(fault.subject for fault in view.incident_log.lives.all_faults)
+    faulty.update(fault.subject for fault in view.incident_log.cluster.all_faults)
     writes: list[Fact] = []
     reads: list[Fact] = []
     for start in starts:

@@ -28,7 +28,7 @@ def disk_faults_during(trace: CausalTrace, view: ClusterView) -> dict[NodeId, Fa
     if trace.subject != "operation" or operation_kind(trace) == "get":
         return {}
     rows: dict[NodeId, Fault] = {}
-    for fault in view.incident_log.lives.host_faults:
+    for fault in view.incident_log.cluster.host_faults:
         row = FAULTS[fault.kind]
         is_decisive = row.commits == "rejected" or fault.subject not in rows
         if row.commits and is_decisive and fault.at < trace.began:

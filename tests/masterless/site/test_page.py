@@ -167,10 +167,10 @@ async def test_a_disk_can_be_filled_and_freed_with_buttons() -> None:
     async with visiting("#seed=2") as visit:
         for name in ("select n2", "menu host", "fill-disk n2"):
             await visit.press(name)
-        await visit.until(lambda: visit.cluster.feed.view.incident_log.lives.host_faults)
+        await visit.until(lambda: visit.cluster.feed.view.incident_log.cluster.host_faults)
         for name in ("menu host", "fill-disk n2"):
             await visit.press(name)
-        await visit.until(lambda: not visit.cluster.feed.view.incident_log.lives.host_faults)
+        await visit.until(lambda: not visit.cluster.feed.view.incident_log.cluster.host_faults)
 
 
 async def test_killed_replicas_can_be_wiped_and_a_disabled_button_says_why() -> None:

@@ -84,7 +84,7 @@ def _labels_by_json(node: dict[str, Any]) -> tuple[str, ...]:
 def _causes(view: ClusterView, name: NodeId) -> set[str]:
     """Return the words for the injected faults that are active on a node."""
     words = {"kill": "killed", "pause": "paused", "wipe": "wiped"}
-    kinds = {fault.kind for fault in view.incident_log.lives.faults if fault.subject == name}
+    kinds = {fault.kind for fault in view.incident_log.cluster.faults if fault.subject == name}
     return {words[kind] for kind in kinds if kind in words}
 
 
@@ -302,7 +302,7 @@ def ranking(out: Outputs) -> Contradictions:
 
 def _is_network_fault_only(out: Outputs) -> bool:
     """Return whether loss or a delay on the links of all nodes is the only active fault."""
-    faults = out.view.incident_log.lives.faults
+    faults = out.view.incident_log.cluster.faults
     kinds = {fault.kind for fault in faults}
     is_everywhere = {fault.subject for fault in faults} >= out.labels.keys()
     all_report = all(node["reporting"] for node in out.json["nodes"])
@@ -319,7 +319,7 @@ def _inferred_fault_start(out: Outputs) -> int:
 def culprit_of_network_fault(out: Outputs) -> Contradictions:
     if not _is_network_fault_only(out):
         return
-    faults = out.view.incident_log.lives.faults
+    faults = out.view.incident_log.cluster.faults
     began = min((fault.at for fault in faults), default=0) or _inferred_fault_start(out)
     incidents = [each for each in out.json["incidents"] if each["began"] >= began]
     subjects = [each["subject"] for each in incidents if each["fault"] in ("loss", "delay", "")]

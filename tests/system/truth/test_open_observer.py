@@ -25,7 +25,7 @@ def present_state(view: ClusterView, now: int) -> dict[str, object]:
         "badge": report.state,
         "alarms": sorted((each.code, each.subcode, each.nodes) for each in report.alarms),
         "nodes": {name: state.word for name, state in node_states(view, now).items()},
-        "faults": [(each.kind, each.subject) for each in view.incident_log.lives.faults],
+        "faults": [(each.kind, each.subject) for each in view.incident_log.cluster.faults],
     }
 
 
@@ -63,12 +63,12 @@ def test_cut_ends_when_its_process_exits(exit_: str) -> None:
 @pytest.mark.slow
 def test_cut_counts_again_when_the_same_process_reports_again() -> None:
     observer = OpenObserver(Schedule([("cut_one_way", "n1", "n2"), 1]))
-    cuts = observer.view.incident_log.lives.cuts
+    cuts = observer.view.incident_log.cluster.cuts
     closed = Fact(OBSERVER, 1, 1, observer.now, observer.now, WindowClosed(NodeId("n1")))
     observer.view = fold(observer.view, [closed])
-    assert not observer.view.incident_log.lives.cuts
+    assert not observer.view.incident_log.cluster.cuts
     observer.follow([1])  # A resumed stream has no snapshot.
-    assert observer.view.incident_log.lives.cuts == cuts != ()
+    assert observer.view.incident_log.cluster.cuts == cuts != ()
 
 
 @pytest.mark.slow
@@ -76,7 +76,7 @@ def test_snapshot_ends_a_cut_whose_heal_was_missed() -> None:
     observer = OpenObserver(Schedule([("cut", "n1", "n2"), 1]))
     before_heal = observer.view
     observer.follow([("heal",), 1])
-    assert not fold(before_heal, observer.snapshots()).incident_log.lives.faults
+    assert not fold(before_heal, observer.snapshots()).incident_log.cluster.faults
 
 
 @pytest.mark.slow

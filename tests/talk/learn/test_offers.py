@@ -85,7 +85,7 @@ async def test_moving_a_node_keeps_one_split_and_the_other_cuts(tmp_path: Path) 
     async with visit(tmp_path, 15) as visitor:
 
         def cuts() -> list[tuple[str, str, tuple[str, ...]]]:
-            faults = visitor.app.feed.view.incident_log.lives.faults
+            faults = visitor.app.feed.view.incident_log.cluster.faults
             return sorted((fault.kind, fault.subject, fault.peers) for fault in faults)
 
         await visitor.play("select n1; move n1; select n2; move n2")

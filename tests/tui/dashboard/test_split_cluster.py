@@ -81,7 +81,9 @@ async def test_undo_key_heals_while_the_footer_says_so() -> None:
         await command("cut n1 > n2")
         await command("pause n4")
         await see(pilot, lambda: app.feed.view.nodes["n4"].process == "paused")
-        (cut,) = [fault for fault in app.feed.view.incident_log.lives.faults if fault.kind == "cut"]
+        (cut,) = [
+            fault for fault in app.feed.view.incident_log.cluster.faults if fault.kind == "cut"
+        ]
         assert (cut.subject, cut.peers, cut.direction) == ("n1", ("n2",), "out")
         app.state.show_notice("")
         await see_text(pilot, "u heal")

@@ -99,7 +99,7 @@ def host_fault(moment: Moment) -> Caption | None:
     """Explain the latest injected fault of a running node's disk or clock, in the words of its row."""
     faults = [
         fault
-        for fault in moment.view.incident_log.lives.host_faults
+        for fault in moment.view.incident_log.cluster.host_faults
         if fault.subject in moment.states and moment.liveness_of(fault.subject) == "running"
     ]
     if not faults:

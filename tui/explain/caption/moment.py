@@ -123,7 +123,7 @@ class Moment(NamedTuple):
         if any(self.liveness_of(name) != "running" for name in nodes):
             return None
         faults = [
-            each for each in self.view.incident_log.lives.host_faults if FAULTS[each.kind].commits
+            each for each in self.view.incident_log.cluster.host_faults if FAULTS[each.kind].commits
         ]
         for fault in sorted(faults, key=lambda each: FAULTS[each.kind].commits != "rejected"):
             if {each.subject for each in faults if each.kind == fault.kind}.issuperset(nodes):
@@ -132,7 +132,7 @@ class Moment(NamedTuple):
 
     def subjects_of(self, *kinds: FaultKind) -> list[NodeId]:
         """Return the nodes that have an active fault of one of these kinds."""
-        faults = self.view.incident_log.lives.faults
+        faults = self.view.incident_log.cluster.faults
         return list(dict.fromkeys(fault.subject for fault in faults if fault.kind in kinds))
 
 

@@ -68,7 +68,7 @@ def _poor_links(view: ClusterView, kind: ChapterKind, incident: IncidentAccount)
     """Return one caption for all the brief incidents that lost or late packets cause."""
     if incident.is_network_wide:
         return None if kind == "return" else UNRELIABLE_NETWORK
-    faults = [each for each in view.incident_log.lives.faults if each.kind in IMPAIRING]
+    faults = [each for each in view.incident_log.cluster.faults if each.kind in IMPAIRING]
     might_be_down = not incident.fault and incident.stage("dead").began
     if not faults or might_be_down or incident.fault not in ("", *IMPAIRING):
         return None

@@ -69,7 +69,7 @@ def _link_labels(scene: Scene, column: Column) -> Labels:
         names, count = peers[:2]
         label = CUTS_ROW.label
         return f"{label} {names}", f"{label} {count}", f"cut {names}", "links cut", "cut"
-    for fault in reversed(scene.view.incident_log.lives.faults):
+    for fault in reversed(scene.view.incident_log.cluster.faults):
         if fault.subject in column.nodes and (labels := labels_of(fault)):
             return labels
     return ()

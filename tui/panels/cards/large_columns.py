@@ -45,7 +45,7 @@ def lay_out_key_columns(
     if names and _pitch(box, sides, names) >= _PITCH_LARGE:
         return _lay_out(scene, box, sides, names)
     masters = [name for name in involved if nodes.role_of(scene, name) == "master"]
-    faulty = [fault.subject for fault in reversed(scene.view.incident_log.lives.all_faults)]
+    faulty = [fault.subject for fault in reversed(scene.view.incident_log.cluster.all_faults)]
     unhealthy = [name for name in names if not nodes.states[name].healthy]
     wanted = (*replicas, scene.selected, *masters, *unhealthy[:1], *faulty[:1], *involved)
     needed = [name for name in dict.fromkeys(wanted) if name and name in nodes.states]

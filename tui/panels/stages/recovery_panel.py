@@ -521,7 +521,7 @@ def _paint_next_step_advice(
             state = "Too few nodes remain to rebuild the missing replicas."
         elif (departure := standing_departure(scene.view)) is not None and not unresolved:
             state = f"The {departure.change} of {departure.node} needs no recovery."
-        elif scene.view.incident_log.lives.all_faults and not unresolved:
+        elif scene.view.incident_log.cluster.all_faults and not unresolved:
             state = "No node is suspected."
         state = _undetected_failure_text(scene) or state
         offers = _suggest_action_when_idle(scene)
@@ -543,7 +543,7 @@ def _suggest_action_when_idle(scene: Scene) -> TextVariants:
             "Press |k| to select a node and again to kill it",
             "Press |k| twice to kill a node",
         ]
-        if scene.is_own_demo and not scene.view.incident_log.lives.all_faults:
+        if scene.is_own_demo and not scene.view.incident_log.cluster.all_faults:
             steps = ["Press |k| to kill a node"]
     elif is_available(BY_ACTION["kill"], scene):
         kill = f"Press |k| to kill {scene.selected}"

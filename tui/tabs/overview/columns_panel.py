@@ -296,7 +296,7 @@ def _lay_out(scene: Scene, box: Box, copies: KeyCopies, story: PicturedStory) ->
     incidents = [each for each in incident_accounts(scene.view, scene.now) if each.confirmed]
     overlapping = [each for each in incidents if not 0 < each.ended < incidents[-1].began]
     affected = [each.subject for each in reversed(overlapping) if not each.sides]
-    affected += (fault.subject for fault in reversed(scene.view.incident_log.lives.host_faults))
+    affected += (fault.subject for fault in reversed(scene.view.incident_log.cluster.host_faults))
     if (move := displayed_move(scene)) is not None:
         affected += *move.joined, *former_replicas(scene)
     earlier = earlier_nodes(scene, overlapping[0].began if overlapping else 0)

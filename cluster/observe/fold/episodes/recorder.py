@@ -149,7 +149,7 @@ class EpisodeRecorder:
 
     def follow_link_faults(self, state: DraftState, now: int) -> None:
         """Give each cut link and each slow node an episode, and look for its example."""
-        faults = state.incident_log.lives.faults
+        faults = state.incident_log.cluster.faults
         if (faults or self._links) and not external_system_info_of(state.nodes):
             self._links = updated_link_episodes(self._links, faults, state.trace_index, now)
 
@@ -318,7 +318,7 @@ def _with_progress(
 
 
 def _stored_hints(state: DraftState, scope: Scope) -> Iterator[Report]:
-    cluster = state.incident_log.lives
+    cluster = state.incident_log.cluster
     for name in sorted(cluster.live_nodes):
         hints = cluster.node(name).hints
         if count := sum(hints[target] for target in hints if scope.concerns(name, target)):

@@ -348,7 +348,7 @@ def _do_only_full_disks_stop_writes(assessment: Assessment) -> bool:
     failed = assessment.nodes_with(*FAILED_DISK)
     if not failed or assessment.most_unreadable:
         return False
-    faults = assessment.view.incident_log.lives.host_faults
+    faults = assessment.view.incident_log.cluster.host_faults
     filled = {fault.subject for fault in faults if FAULTS[fault.kind].commits == "rejected"}
     return all(assessment.view.nodes[name].disk_full and name not in filled for name in failed)
 

@@ -45,7 +45,7 @@ def awaited_with_data(view: ClusterView, report: LostPartitions) -> list[NodeId]
     """Return the awaited nodes of a report, except for those that were wiped. Peers learn of a
     wiped disk only when its node restarts.
     """
-    wiped = {fault.subject for fault in view.incident_log.lives.faults if fault.kind == "wipe"}
+    wiped = {fault.subject for fault in view.incident_log.cluster.faults if fault.kind == "wipe"}
     for incident in view.incidents:
         if incident.wiped and not incident.ended and not incident.stage("back").ended:
             wiped.add(incident.subject)

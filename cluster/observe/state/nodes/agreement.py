@@ -248,7 +248,7 @@ def compare_member_lists(
     sides = groups if split.declared_at else ()
     group_members: list[tuple[NodeId, ...]] = []
     for group in groups:
-        unread = _unread_members_of(group, nodes, observers, split, incident_log.lives)
+        unread = _unread_members_of(group, nodes, observers, split, incident_log.cluster)
         subjects = subjects | unread  # The other sides can't know the state of these nodes.
         group_members.append(tuple(name for name in nodes if name in group or name in unread))
     # This exception applies only to external clusters. Masterless nodes act on the majority
@@ -260,7 +260,7 @@ def compare_member_lists(
     cut_off |= {node.name for node in accused if node.engine_info and not node.engine_info.suspects}
     healed_at = last_heal_time(incident_log, now)
     suspicions = suspicions_of_running_nodes(
-        nodes, observers, subjects, now, healed_at, has_delay=_has_delay(incident_log.lives, now)
+        nodes, observers, subjects, now, healed_at, has_delay=_has_delay(incident_log.cluster, now)
     )
     columns = tuple(summarize_all_opinions(nodes, side) if len(side) > 1 else {} for side in groups)
     return MemberViews(
@@ -308,7 +308,7 @@ def _split_of(
     nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...], incident_log: IncidentLog
 ) -> Split:
     """Return the split to show. An external system is split only once its own nodes report that."""
-    cluster = incident_log.lives
+    cluster = incident_log.cluster
     if not cluster.nodes:
         cluster = replace(cluster_of_member_lists(nodes, observers), faults=cluster.faults)
     split = find_split(cluster, incident_log.incidents)
@@ -372,7 +372,7 @@ def last_heal_time(incident_log: IncidentLog, now: int) -> TimeUs:
 
     Return 0 if a network fault is still active, or if none was healed in the last few seconds.
     """
-    if any(FAULTS[fault.kind].affects_network for fault in incident_log.lives.faults):
+    if any(FAULTS[fault.kind].affects_network for fault in incident_log.cluster.faults):
         return 0
     ends = [
         incident.stage("back").began

@@ -59,21 +59,21 @@ def diagnose_nodes(view: ClusterView, now: int) -> dict[NodeId, Diagnosis]:
 
 def delayed_nodes(view: ClusterView) -> set[NodeId]:
     """Return the nodes that have an injected delay, unless every node has one."""
-    lives = view.incident_log.lives
-    if lives.injected_network_fault == "delay":
+    cluster = view.incident_log.cluster
+    if cluster.injected_network_fault == "delay":
         return set()
-    return {fault.subject for fault in lives.faults if fault.kind == "delay"}
+    return {fault.subject for fault in cluster.faults if fault.kind == "delay"}
 
 
 def slowed_disks(view: ClusterView) -> dict[NodeId, int]:
     """Return the injected delay of each node's commits, in microseconds."""
-    faults = view.incident_log.lives.host_faults
+    faults = view.incident_log.cluster.host_faults
     return {each.subject: each.amount * MS for each in faults if each.kind == "slow disk"}
 
 
 def had_slowed_disk(view: ClusterView, name: NodeId, now: int) -> bool:
     """Return whether a node's measurements still include an injected delay that has ended."""
-    healed_at = view.incident_log.lives.node(name).healed_faults.get("slow disk")
+    healed_at = view.incident_log.cluster.node(name).healed_faults.get("slow disk")
     return healed_at is not None and now - healed_at < RECENT_US
 
 
@@ -82,10 +82,12 @@ def slow_nodes(view: ClusterView, now: int) -> set[NodeId]:
     of their own.
     """
     slow = {name for name, each in diagnose_nodes(view, now).items() if each in SLOW}
-    lives = view.incident_log.lives
+    cluster = view.incident_log.cluster
     slow.update(delayed_nodes(view))
-    healed = {name for name, node in lives.nodes.items() if node.is_catching_up_after("delay", now)}
-    if not healed.issuperset(lives.live_nodes):
+    healed = {
+        name for name, node in cluster.nodes.items() if node.is_catching_up_after("delay", now)
+    }
+    if not healed.issuperset(cluster.live_nodes):
         slow.update(healed)
     for incident in view.incidents:
         is_recent = not incident.ended or now - incident.ended < CATCH_UP_US

@@ -269,7 +269,8 @@ def injected_cause(view: ClusterView, node: NodeView) -> Cause:
     if node.process == "paused":
         return "paused"
     if any(
-        each.kind == "wipe" and each.subject == node.name for each in view.incident_log.lives.faults
+        each.kind == "wipe" and each.subject == node.name
+        for each in view.incident_log.cluster.faults
     ):
         return "wiped"
     for incident in reversed(view.incidents) if node.has_closed_port else ():

@@ -101,7 +101,9 @@ def recent_periods(view: ClusterView, now: int) -> tuple[Instability, ...]:
     """Return the periods of the last `MENTION_US`, oldest first."""
 
     def find() -> tuple[Instability, ...]:
-        known = [e for e in lapses_of(view.incident_log.lives) if view.nodes.keys() >= set(e.nodes)]
+        known = [
+            e for e in lapses_of(view.incident_log.cluster) if view.nodes.keys() >= set(e.nodes)
+        ]
         periods = unstable_periods(view, known)
         recent = (each for each in periods if each.last_at > now - MENTION_US)
         return tuple(with_early_end(view, now, each) for each in recent)
@@ -363,7 +365,7 @@ def _count_occasions(lapses: Sequence[Lapse]) -> int:
 def last_missed_probe_at(view: ClusterView, period: Instability) -> int:
     """Return the time of a period's latest lapse, including one that hasn't ended."""
     latest = period.last_at
-    for name, node in view.incident_log.lives.nodes.items():
+    for name, node in view.incident_log.cluster.nodes.items():
         for peer, silence in node.links.silences.items():
             if involves((name, peer), period.kind, period.nodes):
                 latest = max(latest, silence.missed_at)
@@ -388,7 +390,7 @@ def recently_heard(view: ClusterView, now: int) -> set[NodeId]:
     reporting = member_agreement(view, now).observers
     heard = set(reporting)
     for name in reporting:
-        for peer, at in view.incident_log.lives.node(name).last_heard.items():
+        for peer, at in view.incident_log.cluster.node(name).last_heard.items():
             if at >= now - RECENT_US and has_unstable_link(view, now, (peer,)):
                 heard.add(peer)
     return heard

@@ -20,8 +20,8 @@ def test_corrupted_record_is_not_treated_as_an_active_fault() -> None:
         fault = FaultInjected(kind, N4)
         return update_incident_log(IncidentLog(), Fact(LAB, 1, 1, START, START, fault))
 
-    assert log_after("rot").lives.fault_on(N4) is None
-    assert log_after("isolate").lives.fault_on(N4) is not None
+    assert log_after("rot").cluster.fault_on(N4) is None
+    assert log_after("isolate").cluster.fault_on(N4) is not None
 
 
 def cuts_after(*events: tuple[NodeId, int, Payload]) -> list[tuple[NodeId, tuple[NodeId, ...]]]:
@@ -29,7 +29,7 @@ def cuts_after(*events: tuple[NodeId, int, Payload]) -> list[tuple[NodeId, tuple
     log = IncidentLog()
     for number, (reporter, epoch, payload) in enumerate(events):
         log = update_incident_log(log, Fact(reporter, epoch, number, START, START, payload))
-    return [(cut.subject, cut.peers) for cut in log.lives.cuts]
+    return [(cut.subject, cut.peers) for cut in log.cluster.cuts]
 
 
 def test_heal_of_one_cut_keeps_the_other_cuts_of_its_node() -> None:

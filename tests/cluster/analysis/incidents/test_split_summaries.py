@@ -47,7 +47,7 @@ def test_reused_summaries_give_the_same_incidents_as_new_ones(is_announced: bool
     for fact in facts_of(*STEPS):
         if type(fact.payload) not in kinds:
             continue
-        without_summaries = replace(log, lives=replace(log.lives))
+        without_summaries = replace(log, cluster=replace(log.cluster))
         log = update_incident_log(log, fact)
         assert log.incidents == update_incident_log(without_summaries, fact).incidents, fact
     assert any(each.sides and each.stage("back").ended for each in log.incidents)

@@ -173,7 +173,7 @@ def test_no_verdict_or_event_calls_a_deliberate_restart_a_failure():
     words = ("dead", "suspect", "cut off", "silent", "killed", "failed again", "crash")
     assert not [text for text in texts if any(word in text for word in words)]
     assert all(each.ended and each.is_announced for each in dashboard.view.incidents)
-    assert not dashboard.view.incident_log.lives.faults
+    assert not dashboard.view.incident_log.cluster.faults
 
 
 @pytest.mark.slow
@@ -199,4 +199,4 @@ def test_a_refused_leave_is_an_error_and_no_fault():
     dashboard.advance(1)
     assert refusal.value.code == "node-refused"
     assert [each.subject for each in dashboard.simulation.faults.active_episodes()] == ["n1"]
-    assert "n2" not in [each.subject for each in dashboard.view.incident_log.lives.faults]
+    assert "n2" not in [each.subject for each in dashboard.view.incident_log.cluster.faults]

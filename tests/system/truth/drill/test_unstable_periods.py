@@ -227,10 +227,12 @@ def test_only_related_lapses_form_a_period(lapses, subjects) -> None:
 def test_a_node_that_has_dropped_its_stalls_blames_no_link() -> None:
     cluster = WatchedCluster(Scenario("cut", node="n3", nodes=3)).run_fault(15)
     assert recent_periods(cluster.view, cluster.now)
-    lives = cluster.view.incident_log.lives
+    observed_cluster = cluster.view.incident_log.cluster
     stalls = tuple(Stall(cluster.now + n, cluster.now + n + 1, 1) for n in range(ENTRIES_MAX))
-    busy = replace(lives.node("n3"), links=replace(lives.node("n3").links, stalls=stalls))
-    lapses = lapses_of(replace(lives, nodes={**lives.nodes, "n3": busy}))
+    busy = replace(
+        observed_cluster.node("n3"), links=replace(observed_cluster.node("n3").links, stalls=stalls)
+    )
+    lapses = lapses_of(replace(observed_cluster, nodes={**observed_cluster.nodes, "n3": busy}))
     assert {each.cause for each in lapses} == {"excused"}
 
 

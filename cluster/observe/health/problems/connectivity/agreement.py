@@ -214,7 +214,7 @@ def _has_only_refuted(assessment: Assessment, peer: NodeView, at: int) -> bool:
     if not culprits or peer.name in culprits:
         return False
     witnesses = (
-        node for name, node in view.incident_log.lives.nodes.items() if name not in culprits
+        node for name, node in view.incident_log.cluster.nodes.items() if name not in culprits
     )
     lost = (probe for witness in witnesses for probe in witness.links.lost)
     return not any(probe.target == peer.name and probe.heard_at > since for probe in lost)

@@ -63,7 +63,7 @@ def _cut_findings(assessment: Assessment) -> Iterator[Finding]:
 
 def _loss_and_delay_findings(assessment: Assessment) -> Iterator[Finding]:
     incident = assessment.view.incident_log.network_fault
-    everywhere = assessment.view.incident_log.lives.injected_network_fault
+    everywhere = assessment.view.incident_log.cluster.injected_network_fault
     if incident is not None and not everywhere:
         text = "Packets are being lost or delayed between many nodes"
         running = assessment.membership.observers
@@ -86,7 +86,7 @@ def _loss_and_delay_findings(assessment: Assessment) -> Iterator[Finding]:
 
 def _running_nodes_with_fault(assessment: Assessment, kind: str) -> tuple[NodeId, ...]:
     view = assessment.view
-    subjects = {fault.subject for fault in view.incident_log.lives.faults if fault.kind == kind}
+    subjects = {fault.subject for fault in view.incident_log.cluster.faults if fault.kind == kind}
     known = subjects.intersection(view.nodes)
     return sorted_nodes(name for name in known if liveness(view, name, assessment.now) != "stopped")
 
@@ -94,7 +94,9 @@ def _running_nodes_with_fault(assessment: Assessment, kind: str) -> tuple[NodeId
 def _undetected_fault_findings(assessment: Assessment) -> Iterator[Finding]:
     """Report another network fault, such as one that a node reports, while it has no effect."""
     view = assessment.view
-    faults = [each for each in view.incident_log.lives.faults if FAULTS[each.kind].affects_network]
+    faults = [
+        each for each in view.incident_log.cluster.faults if FAULTS[each.kind].affects_network
+    ]
     if not faults or not assessment.is_calm or not assessment.membership.all_agree:
         return
     fault = min(faults, key=lambda each: (each.id.node != LAB, each.at))

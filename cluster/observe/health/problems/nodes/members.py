@@ -92,7 +92,7 @@ def check_clocks(assessment: Assessment) -> Iterator[Finding]:
             text = clock_skew_text(f"{name}'s", offset - median).text
             yield info_finding("clock-skew", text, subcode="node", nodes=[name])
     # An injected offset changes only the timestamps of writes, so it can't be measured.
-    for fault in assessment.view.incident_log.lives.host_faults:
+    for fault in assessment.view.incident_log.cluster.host_faults:
         row = FAULTS[fault.kind]
         if row.effect == "clock" and fault.subject in offsets:
             text = f"{fault.subject}'s clock is off by {describe_amount(row, fault.amount)}"

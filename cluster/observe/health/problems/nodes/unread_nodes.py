@@ -208,7 +208,7 @@ def _refusal_warning(view: ClusterView, now: int, silent: list[NodeId]) -> Findi
 
 
 def _failed_poll_warning(view: ClusterView, silent: list[NodeId]) -> Finding | None:
-    names = [name for name in silent if not view.incident_log.lives.node(name).reachable]
+    names = [name for name in silent if not view.incident_log.cluster.node(name).reachable]
     if not names:
         return None
     if all(view.nodes[name].poll_failure == "auth" for name in names):
