@@ -228,7 +228,7 @@ def _check_single_master(scene: Scene) -> GuaranteeResult | None:
     """Report whether two nodes ever acted as master at the same time. Return None for architectures
     that don't elect a master.
     """
-    kind, periods = architecture_of(scene.view), scene.view.court.terms
+    kind, periods = architecture_of(scene.view), scene.view.masters.terms
     if kind not in ("failover", "majority") or not periods:
         return None
     if kind == "majority":

@@ -118,7 +118,7 @@ def _master_with_reason(state: RerunState, master: NodeId) -> str:
 
 def _master_before_faults(history: ActionHistory, view: ClusterView) -> NodeId:
     at = next(at for at, action in history.actions if isinstance(action, FaultAction))
-    earlier = [span.node for span in view.court.terms if span.began <= at]
+    earlier = [span.node for span in view.masters.terms if span.began <= at]
     return earlier[-1] if earlier else NOBODY
 
 

@@ -165,7 +165,7 @@ def _last_leftover_at(view: ClusterView, service: RequestService) -> int:
 
 def _current_tallies(view: ClusterView, now: int) -> list[OperationOutcomeCounts]:
     """Return the outcomes of the workload's operations in the last `SPAN_US`, if a workload runs."""
-    tallies = view.court.operation_counts
+    tallies = view.masters.operation_counts
     if not tallies or now - tallies[-1].at > STALE_US:
         return []
     return [tally for tally in tallies if tally.at > tallies[-1].at - SPAN_US]

@@ -96,7 +96,7 @@ def with_former_masters(view: ClusterView, facts: Iterable[Fact]) -> ClusterView
         choice = fact.payload
         if isinstance(choice, MasterChosen) and choice.master and choice.term:
             followed_since.setdefault((choice.master, choice.term), fact.at)
-    spans = list(view.court.terms)
+    spans = list(view.masters.terms)
     for (master, term), began in followed_since.items():
         if 0 < history_start(facts_by_node.get(master, ())) <= began:
             continue
@@ -108,7 +108,7 @@ def with_former_masters(view: ClusterView, facts: Iterable[Fact]) -> ClusterView
             ended = _end_of_lost_term(view, master, began, followed_since.values())
         spans.append(MasterSpan(master, term, began, ended, is_inferred=True))
     spans.sort(key=lambda span: span.began)
-    return replace(view, court=replace(view.court, terms=tuple(spans)))
+    return replace(view, masters=replace(view.masters, terms=tuple(spans)))
 
 
 def _end_of_lost_term(view: ClusterView, master: NodeId, began: int, starts: Iterable[int]) -> int:

@@ -326,7 +326,7 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     lost_writes, unconfirmed_writes = _count_lost_and_unconfirmed_writes(view)
     discarded_writes = 0
     if architecture == "failover":  # An elected master discards only unacknowledged writes.
-        discarded_writes = sum(discard.count for discard in view.court.discards)
+        discarded_writes = sum(discard.count for discard in view.masters.discards)
 
     is_external = engine_info(view) is not None
     diagnoses = diagnose_nodes(view, now)

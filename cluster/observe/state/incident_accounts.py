@@ -126,7 +126,7 @@ def _account(view: ClusterView, now: int, record: Incident) -> IncidentAccount:
 
     if not record.ended or engine_info(view) is not None:
         return derive()
-    sources = record, view.court.terms, view.episodes.packed
+    sources = record, view.masters.terms, view.episodes.packed
     return _FINISHED.get_for_all(sources, architecture_of(view), derive)
 
 
@@ -383,7 +383,7 @@ def _failover_stage(view: ClusterView, now: int, incident: Incident | None) -> I
     """
     if incident is None:
         return IncidentStage("promoted")
-    terms, began = view.court.terms, incident.began
+    terms, began = view.masters.terms, incident.began
     previous = max((r for r in terms if r.began <= began), key=lambda r: r.began, default=None)
     returned = incident.stage("back").ended
     if not any(r.began <= returned <= (r.ended or returned) for r in terms):
@@ -418,7 +418,7 @@ def _failover_stage(view: ClusterView, now: int, incident: Incident | None) -> I
 
 def _has_lost_its_master(view: ClusterView) -> bool:
     """Return whether every term has ended. The term of an unread master only seems to have."""
-    terms = view.court.terms
+    terms = view.masters.terms
     if not terms or view.incident_log.cluster.runs_unobserved(terms[-1].node):
         return False
     return all(term.ended for term in terms)

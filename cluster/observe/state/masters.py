@@ -58,7 +58,7 @@ def master_role(view: ClusterView, node: NodeView, now: int) -> MasterRole:
         return "master"
     if claims_to_lead(node):
         return "former master"
-    if not node.reported_at and any(span.node == node.name for span in view.court.terms):
+    if not node.reported_at and any(span.node == node.name for span in view.masters.terms):
         return "former master"  # The node failed before the dashboard connected.
     return "former member" if node.has_closed_port else "member"
 
@@ -93,11 +93,11 @@ def followers(view: ClusterView, now: int, master: NodeId) -> list[NodeId]:
 
 def leading_since(view: ClusterView, name: NodeId) -> TimeUs:
     """Return the time at which a node's current term as master began, or 0 if it is unknown."""
-    span = find_current_master_span(view.court.terms, name)
+    span = find_current_master_span(view.masters.terms, name)
     return span.began if span is not None else 0
 
 
 def last_ended_master_term(view: ClusterView) -> MasterSpan | None:
     """Return the most recently ended period in which a node was master, or None if there is none."""
-    ended_spans = [span for span in view.court.terms if span.ended]
+    ended_spans = [span for span in view.masters.terms if span.ended]
     return max(ended_spans, key=lambda span: span.ended, default=None)

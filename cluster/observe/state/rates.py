@@ -147,7 +147,7 @@ def counts_saved_writes(view: ClusterView) -> bool:
     """Return whether the view has the workload's writes. An earlier release's recording lacks those
     before the position to which the viewer has jumped. A workload with a rate of zero has none.
     """
-    samples, reports = view.clients.samples, view.court.operation_counts[:2]
+    samples, reports = view.clients.samples, view.masters.operation_counts[:2]
     has_writes = any(sample.saved or sample.failed for sample in samples)
     return has_writes and bool(reports) and samples[0].at <= reports[-1].at + SECOND
 

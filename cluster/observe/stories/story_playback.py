@@ -183,7 +183,7 @@ def _automatic_changes(view: ClusterView) -> Iterator[tuple[int, str]]:
             yield mark.at, "before the detection"
         elif mark.kind == "back":
             yield mark.at, "before the return"
-    for term in view.court.terms:
+    for term in view.masters.terms:
         if term.term:
             yield term.began, "before the election"
     # Nodes switch to a ring at different times, so only the first switch marks the change.

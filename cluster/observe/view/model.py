@@ -768,7 +768,7 @@ class ClusterView(Struct, frozen=True, gc=False):
     """The last 720 samples of the cluster, oldest first."""
     disagreements: tuple[Disagreement, ...] = ()
     """The last `DISAGREEMENTS_MAX` disagreements, oldest first."""
-    court: Masters = Masters()
+    masters: Masters = msgspec.field(name="court", default=Masters())
     """The nodes that act or have acted as master, in an architecture that has one."""
     rooms: RoomsView = RoomsView()
     trace: Trace = Trace()

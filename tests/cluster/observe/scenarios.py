@@ -286,7 +286,7 @@ def _new_disks() -> Moment:
 
 
 def _without_load(view: ClusterView) -> ClusterView:
-    return replace(view, load=None, court=replace(view.court, operation_counts=()))
+    return replace(view, load=None, masters=replace(view.masters, operation_counts=()))
 
 
 def _copying(view: ClusterView, *names: str) -> ClusterView:

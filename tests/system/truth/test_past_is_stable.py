@@ -91,7 +91,7 @@ def test_recovery_without_a_witness_is_a_lower_bound() -> None:
 
 def master_of(observer: LateObserver) -> str:
     """Return the acting master, or n1 if the architecture elects none."""
-    terms = observer.status().court.terms
+    terms = observer.status().masters.terms
     return terms[-1].node if terms else "n1"
 
 

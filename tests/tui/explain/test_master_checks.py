@@ -49,5 +49,5 @@ def test_cluster_with_a_master_announces_no_ring_change():
 def test_cluster_is_healthy_once_it_has_recovered_under_a_new_master():
     setup = replace(setup_of(0), architecture="majority", nodes=5, duration_us=3 * SECOND)
     *_, scene = Run(setup, (TimedFault(1, "partition", 0, 0, "n1", ("n2",)),)).scenes()
-    assert len({term.node for term in scene.view.court.terms}) > 1
+    assert len({term.node for term in scene.view.masters.terms}) > 1
     assert cluster_state(scene.view, scene.now) == "HEALTHY"

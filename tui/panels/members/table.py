@@ -454,7 +454,7 @@ def _paint_leadership_timeline(
     start = scene.now - span_us
     axis = TimeAxis(0, box.width, start, span_us)
     columns: dict[NodeId, set[int]] = {}
-    for term in scene.view.court.terms:
+    for term in scene.view.masters.terms:
         end = term.ended or scene.now
         if end > start:
             covered = range(axis.column(term.began), axis.column(end) + 1)

@@ -62,7 +62,7 @@ def check_master(assessment: Assessment) -> Iterator[Finding]:
         yield from _partly_followed_findings(assessment, masters[0])
     elif assessment.has_fixed_master:
         yield _irreplaceable_master_finding(assessment)
-    elif view.court.terms or not blocked:
+    elif view.masters.terms or not blocked:
         yield from _vacancy_findings(assessment)
 
 
@@ -116,7 +116,7 @@ def _master_change_findings(assessment: Assessment, master: NodeId) -> Iterator[
     if began > last.ended:
         detail = f"{duration(began - last.ended)} after {last.node}"
     failed = 0
-    for counts in view.court.operation_counts:
+    for counts in view.masters.operation_counts:
         if last.ended < counts.at <= began:
             failed += counts.tried - counts.succeeded
     if failed:
@@ -203,7 +203,7 @@ def _vacancy_findings(assessment: Assessment) -> Iterator[Finding]:
     view = assessment.view
     count = len(assessment.membership.observers) + len(assessment.nodes_with("unread"))
     alive = f"{counted(count, 'node is', 'nodes are')} alive"
-    if not view.court.terms and not assessment.down and not assessment.is_split:
+    if not view.masters.terms and not assessment.down and not assessment.is_split:
         text, short = f"{alive}, but no master is elected yet", "No master is elected yet"
         yield info_finding("master-missing", text, short, subcode="not-elected-yet")
         return
@@ -259,7 +259,7 @@ def check_discarded_writes(assessment: Assessment) -> Iterator[Finding]:
     accounts = incident_accounts(assessment.view, assessment.now)
     starts = [incident.began for incident in accounts if incident.discarded]
     since = max(starts, default=assessment.now - RECENT_CHANGE_US)
-    for discard in assessment.view.court.discards:
+    for discard in assessment.view.masters.discards:
         if discard.at >= since:
             by_master.setdefault(discard.master, Counter())[discard.node] += discard.count
     for master, counts in by_master.items():
@@ -271,7 +271,7 @@ def check_discarded_writes(assessment: Assessment) -> Iterator[Finding]:
 
 
 def _has_just_discarded(assessment: Assessment) -> bool:
-    discards = assessment.view.court.discards
+    discards = assessment.view.masters.discards
     return bool(discards) and assessment.now - discards[-1].at < RECENT_CHANGE_US
 
 

@@ -111,7 +111,7 @@ def test_paused_master_is_silent_and_dead_master_has_no_role() -> None:
 
 def test_pause_interrupts_a_period_of_leadership() -> None:
     at = KILLED + 3_900 * MS
-    reigns = view_at(at, paused_master).court.terms
+    reigns = view_at(at, paused_master).masters.terms
     assert [(r.node, r.began, r.ended) for r in reigns[1:]] == [
         (N2, USURPED, 0),
         (N1, KILLED + 3 * SECOND, 0),
@@ -122,7 +122,7 @@ def test_pause_interrupts_a_period_of_leadership() -> None:
 
 @pytest.mark.slow
 def test_dual_master_time_equals_the_overlap_of_leaderships() -> None:
-    reigns = view_at(THROWN, two_masters).court.terms
+    reigns = view_at(THROWN, two_masters).masters.terms
     assert split_brain_duration_us(reigns, THROWN) == HEALED + 150 * MS - USURPED
 
 

@@ -196,9 +196,9 @@ def test_alarm_survives_a_good_second_and_ignores_a_few_failures() -> None:
 def with_failures(view: ClusterView, *, since: int, until: int) -> ClusterView:
     tallies = tuple(
         replace(tally, succeeded=0) if since < tally.at <= until else tally
-        for tally in view.court.operation_counts
+        for tally in view.masters.operation_counts
     )
-    return replace(view, court=replace(view.court, operation_counts=tallies))
+    return replace(view, masters=replace(view.masters, operation_counts=tallies))
 
 
 def test_badge_verdict_and_marks_change_with_the_same_window() -> None:

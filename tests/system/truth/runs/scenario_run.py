@@ -175,7 +175,7 @@ class ScenarioRun(Run):
     def can_have_lost_data(self) -> bool:
         """Return whether a write quorum of disks was erased, or a master discarded writes."""
         erased = {loss.node for loss in self.simulation.faults.losses}
-        if self.scenario.architecture == "failover" and self.view.court.discards:
+        if self.scenario.architecture == "failover" and self.view.masters.discards:
             return True
         if self.scenario.architecture in ("single", "primary", "failover"):
             # These acknowledge a write that only the master or one worker has.

@@ -81,7 +81,7 @@ def test_rebuilt_replicas_are_those_that_the_node_had() -> None:
 
 def test_split_ends_only_after_a_master_is_elected() -> None:
     view = last_scene(EXAMPLES["no-majority"]).view
-    assert view.incidents[-1].ended >= view.court.terms[-1].began > view.incidents[-1].began
+    assert view.incidents[-1].ended >= view.masters.terms[-1].began > view.incidents[-1].began
 
 
 def test_ring_and_messages_put_each_node_on_the_same_side() -> None:
@@ -136,7 +136,7 @@ def test_stale_read_blames_no_other_master_if_the_master_is_fixed() -> None:
 
 def test_sentences_about_lost_data_are_never_cut_off() -> None:
     scene = last_scene(EXAMPLES["two-masters"])
-    assert scene.view.incidents[-1].discarded == sum(e.count for e in scene.view.court.discards)
+    assert scene.view.incidents[-1].discarded == sum(e.count for e in scene.view.masters.discards)
     rows = [row for row in merged_event_rows(scene) if row.tone == "bad"]
     losses = [row.texts[-1] for row in rows if "writes" in row.texts[-1]]
     assert len(losses) >= 2

@@ -151,10 +151,12 @@ def test_a_split_shows_the_failover_on_either_side(previous: str) -> None:
     majority side of the network partition.
     """
     scene = scene_at(KILLED + 5 * SECOND, two_masters)
-    old, new = scene.view.court.terms
+    old, new = scene.view.masters.terms
     elected = NodeId("n3" if previous == "n1" else "n1")
     reigns = replace(old, node=NodeId(previous)), replace(new, node=elected)
-    scene = replace(scene, view=replace(scene.view, court=replace(scene.view.court, terms=reigns)))
+    scene = replace(
+        scene, view=replace(scene.view, masters=replace(scene.view.masters, terms=reigns))
+    )
     (incident,) = scene.view.incidents
     (stage,) = (
         each for each in incident_stages(scene.view, scene.now, incident) if each.name == "promoted"
