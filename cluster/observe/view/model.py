@@ -373,7 +373,7 @@ class NodeView(Struct, frozen=True, gc=False):
     """For an external system, whether the node doesn't respond to clients, regardless of its peers'
     opinions.
     """
-    window_fails: str = ""
+    http_failure: str = msgspec.field(name="window_fails", default="")
     """For a masterless node, how a new connection to its HTTP API failed. Empty if no failure was
     seen.
     """
@@ -433,7 +433,7 @@ class NodeView(Struct, frozen=True, gc=False):
     founders: tuple[str, ...] = ()
     """The node's `--founders`, if it reports them."""
     api_probed_at: int = 0
-    """The time at which `window_fails` last changed, or 0 in the recordings of earlier releases."""
+    """The time at which `http_failure` last changed, or 0 in the recordings of earlier releases."""
     configured_replicas: int = 0
     """The node's `--replicas`, if its release reports it."""
     disk_usage: DiskUsage | None = None

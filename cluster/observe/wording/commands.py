@@ -104,7 +104,7 @@ def _steadiest_address(view: ClusterView, now: int, names: Sequence[NodeId]) -> 
         return PLACEHOLDER
     unsteady = set(observed_failures(view.observed))
     unsteady.update(unstable_nodes(view, now))
-    name = min(names, key=lambda each: each in unsteady or bool(view.nodes[each].window_fails))
+    name = min(names, key=lambda each: each in unsteady or bool(view.nodes[each].http_failure))
     return address_of(view, name)
 
 

@@ -339,7 +339,7 @@ _BUILDERS: dict[str, Callable[[], Moment]] = {
     "facts-missed": _facts_missed,
     "reports-ended": lambda: (view_at(QUIET), QUIET + 12 * SECOND),
     "http-closed": lambda: (changed(view_at(QUIET), N4, connected=False), QUIET),
-    "http-fails": lambda: (changed(view_at(QUIET), N4, window_fails="refuses connections"), QUIET),
+    "http-fails": lambda: (changed(view_at(QUIET), N4, http_failure="refuses connections"), QUIET),
     "reports-late": lambda: (changed(view_at(QUIET), N4, reported_at=QUIET - 5 * SECOND), QUIET),
     "stopped-outside-sample": _stopped_outside_sample,
     "news-spreading": _news_spreading,

@@ -147,7 +147,7 @@ async def test_dashboard_gives_the_advice_for_the_cause(kind, tmp_path, monkeypa
             return False
         if kind == "expired":
             return any(each.failure for each in view.observed.certificates)
-        return not needs_alarm or bool(view.nodes["n2"].window_fails)
+        return not needs_alarm or bool(view.nodes["n2"].http_failure)
 
     async with cluster_with(kind, tmp_path, monkeypatch) as addresses:
         source = live.LiveSource([addresses["n1"]], probe_http=True)

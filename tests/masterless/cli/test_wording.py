@@ -256,19 +256,19 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         ["active faults on n2: cut from n1"],
     ),
     "status-http": (
-        lambda: status_with(QUIET, N2, window_fails=REFUSES),
+        lambda: status_with(QUIET, N2, http_failure=REFUSES),
         [f"n2 is not serving clients: its HTTP API {REFUSES}"],
     ),
     "status-hung": (
-        lambda: status_with(DEAD, N4, window_fails=HANGS),
+        lambda: status_with(DEAD, N4, http_failure=HANGS),
         ["n4 is paused or hung: check the host"],
     ),
     "status-suspect": (
-        lambda: status_with(SUSPECTED + 100_000, N4, window_fails=HANGS),
+        lambda: status_with(SUSPECTED + 100_000, N4, http_failure=HANGS),
         ["Check n4 with ps"],
     ),
     "status-ended": (
-        lambda: status_with(DEAD, N4, window_fails=REFUSES),
+        lambda: status_with(DEAD, N4, http_failure=REFUSES),
         ["To bring n4", "back, restart it with the same data directory", "has lost its disk"],
     ),
     "status-wait": (restart_wait, ["In progress: the transfer of 7 partitions to n1."]),

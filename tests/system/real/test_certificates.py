@@ -311,7 +311,7 @@ async def test_member_that_requires_tls_is_not_reported_as_hung(tmp_path: Path) 
     def on_fact(fact) -> None:
         nonlocal view
         view = fold(view, [fact])
-        if "n2" in view.nodes and view.nodes["n2"].window_fails:
+        if "n2" in view.nodes and view.nodes["n2"].http_failure:
             probe_failed.set()
 
     with nodes_in(tmp_path) as nodes:
@@ -326,6 +326,6 @@ async def test_member_that_requires_tls_is_not_reported_as_hung(tmp_path: Path) 
             await cancel_and_wait(task)
         status = await asyncio.to_thread(inspect, address)
     for each in (view, status.view):
-        assert each.nodes["n2"].window_fails == REQUIRES_TLS
+        assert each.nodes["n2"].http_failure == REQUIRES_TLS
         assert "--tls-cert" in required_action_texts(each, each.at)[0]
     assert "window.tls" in [line.kind for line in view.events]

@@ -132,7 +132,7 @@ def test_a_node_that_fails_after_it_has_lost_its_disk_is_to_be_brought_back() ->
 def test_only_the_advice_for_a_demo_mentions_its_keys() -> None:
     observer = LateObserver(Schedule([("kill", "n3"), 3], nodes=3))
     status = observer.status()
-    probed = status.nodes | {"n3": replace(status.nodes["n3"], window_fails=REFUSES)}
+    probed = status.nodes | {"n3": replace(status.nodes["n3"], http_failure=REFUSES)}
     for launcher in ("", "demo", "plain-demo", "up"):
         view = replace(status, nodes=probed, launcher=launcher)
         step = build_status(view, observer.now).advice[0]

@@ -98,5 +98,5 @@ def test_node_that_hung_during_a_split_is_not_back_after_the_heal() -> None:
 )
 def test_only_a_closed_local_port_proves_an_exit(launcher: str, probe: str, expected: str) -> None:
     run = run_of("inspect", nodes=3).run("kill n3", 2)
-    nodes = run.view.nodes | {"n3": replace(run.view.nodes["n3"], window_fails=probe)}
+    nodes = run.view.nodes | {"n3": replace(run.view.nodes["n3"], http_failure=probe)}
     assert liveness(replace(run.view, nodes=nodes, launcher=launcher), "n3", run.now) == expected

@@ -94,7 +94,7 @@ def _failed_request_checks(assessment: Assessment, unread: Sequence[NodeId]) -> 
         name: failure
         for name, failure in member_failures(view, assessment.membership).items()
         if failure.kind != "expired"
-        and not view.nodes[name].window_fails
+        and not view.nodes[name].http_failure
         and (name in unread or name in observers or has_responded(failure))
     }
     checks: list[SkippedCheck] = []

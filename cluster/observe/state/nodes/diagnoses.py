@@ -144,9 +144,9 @@ def _diagnose_absence(view: ClusterView, node: NodeView, membership: MemberViews
         return "unread"
     if state is None or has_left(node, membership) or not is_inspected(view):
         return ""
-    if node.window_fails == HANGS:
+    if node.http_failure == HANGS:
         return "no-reply"
-    return "refused" if node.window_fails == REFUSES else "silent"
+    return "refused" if node.http_failure == REFUSES else "silent"
 
 
 def _diagnose_report(view: ClusterView, node: NodeView, now: int) -> Diagnosis:
@@ -199,8 +199,8 @@ def has_failing_api(view: ClusterView, name: NodeId) -> bool:
     return doesn't count until the observer has had time to repeat it.
     """
     node = view.nodes[name]
-    if not node.window_fails or not node.api_probed_at:
-        return bool(node.window_fails)
+    if not node.http_failure or not node.api_probed_at:
+        return bool(node.http_failure)
     returns = (each.stage("back").began for each in view.incidents if name in each.subjects)
     returned_at = min((at for at in returns if at > node.api_probed_at - SECOND), default=0)
     return returned_at < view.at - REPROBE_US

@@ -58,7 +58,7 @@ def _has_later_process(view: ClusterView, name: NodeId, epoch: int) -> bool:
     node = view.nodes.get(name)
     if node is None or node.epoch > epoch or node.process == "starting":
         return True
-    if node.window_fails == HANGS:
+    if node.http_failure == HANGS:
         return True  # A process accepts connections at the node's address.
     beliefs = (peer.beliefs[name] for peer in view.nodes.values() if name in peer.beliefs)
     return any(belief.epoch > epoch for belief in beliefs)
@@ -73,7 +73,7 @@ def liveness(view: ClusterView, name: NodeId, now: int) -> Liveness:
     if is_stopped_for_launcher(view, name) or name in announced_stops(view):
         return "stopped"
     # `Simulation.status` has no ports to probe, but it reads every running node at once.
-    if view.launcher == "simulation" or (view.launcher and node.window_fails == REFUSES):
+    if view.launcher == "simulation" or (view.launcher and node.http_failure == REFUSES):
         opinion = member_agreement(view, now).majority_state(name)
         if opinion not in (None, MemberState.ALIVE, MemberState.LEFT):
             return "stopped"

@@ -62,7 +62,7 @@ def has_no_process(view: ClusterView, name: NodeId, now: int) -> bool:
     if has_left(view, name) or name in view.forgotten or has_exited(view, name, now):
         return True
     node = view.nodes.get(name)
-    if node is None or node.connected or node.window_fails != REFUSES:
+    if node is None or node.connected or node.http_failure != REFUSES:
         return False
     opinion = member_agreement(view, now).majority_state(name)
     return opinion in (MemberState.DEAD, MemberState.REMOVED)

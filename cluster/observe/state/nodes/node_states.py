@@ -294,7 +294,7 @@ def _membership_state(
         state = replace(state, word=dead_node_label(node))
     if state.word == "dead" and node.poll_failure == "timeout" and not is_live(node, now):
         state = replace(state, hung=True)
-    if state.word in ("dead", "removed") and node.window_fails == HANGS:
+    if state.word in ("dead", "removed") and node.http_failure == HANGS:
         state = replace(state, hung=True)
     # A masterless node counts as an observer for a moment after it has stopped.
     reporting = membership.suspicions if node.engine_info is None else membership.observers
@@ -331,7 +331,7 @@ def _observed_state(
             return NodeState("suspect", suspicions, observer_count)
         if node.cannot_respond:
             label = "gone" if node.has_closed_port else "paused"
-        elif node.mute or (node.window_fails and trusts_probe):
+        elif node.mute or (node.http_failure and trusts_probe):
             label = "silent"  # Clients can't reach the node, regardless of what its peers report.
         elif refuses_writes(node, now):
             # The node reports this itself, so no observers are counted.

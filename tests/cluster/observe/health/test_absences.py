@@ -67,6 +67,6 @@ def test_findings_that_shorten_to_the_same_absence_state_it_once() -> None:
     world.kill("n1")
     world.run(2)
     view = fold(ClusterView(), [world.call(node.name, SnapshotQuery()) for node in world.live()])
-    refusing = replace(view.nodes["n1"], window_fails=REFUSES)
+    refusing = replace(view.nodes["n1"], http_failure=REFUSES)
     view = replace(view, nodes={**view.nodes, "n1": refusing})
     assert verdict(view, world.now).text.count("refuses connections") == 1

@@ -414,7 +414,7 @@ def test_running_replica_that_cannot_be_read_is_unknown_and_not_outdated() -> No
     view = viewer.view
     view = replace(
         view,
-        nodes={**view.nodes, N4: replace(view.nodes[N4], window_fails=OVERLOADED)},
+        nodes={**view.nodes, N4: replace(view.nodes[N4], http_failure=OVERLOADED)},
         followed=replace(view.followed, copies={**view.followed.copies, N4: unread}),
     )
     assert key_copies(view, KEY, viewer.now).nodes[N4].state == "unknown"

@@ -30,7 +30,7 @@ def test_verdict_names_a_live_node_whose_http_api_fails(
 ) -> None:
     view = view_at(QUIET)
     n2 = NodeId("n2")
-    nodes = {**view.nodes, n2: replace(view.nodes[n2], window_fails=why)}
+    nodes = {**view.nodes, n2: replace(view.nodes[n2], http_failure=why)}
     failing = replace(view, nodes=nodes)
     result = build_status(failing, QUIET)
     assert not result.fine
@@ -50,7 +50,7 @@ def test_dead_node_that_accepts_connections_is_reported_as_paused(
     why: str,
 ) -> None:
     view, n4 = view_at(DEAD), NodeId("n4")
-    tried = replace(view.nodes[n4], window_fails=why)
+    tried = replace(view.nodes[n4], http_failure=why)
     report = build_status(replace(view, nodes={**view.nodes, n4: tried}), DEAD)
     text = "\n".join(status_text(report))
     stuck = why == HANGS
@@ -104,7 +104,7 @@ def test_failing_http_api_is_retried_before_it_is_reported(
         lambda at, *_: answer(at, patient=False), "127.0.0.1:1", CommandError,
         lambda at, *_: answer(at, patient=True),
     )  # fmt: skip
-    assert {name: node.window_fails for name, node in view.nodes.items()} == {
+    assert {name: node.http_failure for name, node in view.nodes.items()} == {
         "n1": "", "n2": "", "n3": HANGS,
     }  # fmt: skip
     assert ("member-away", ["n3"]) in [(r.word, r.nodes) for r in build_status(view, at).reasons]
@@ -112,4 +112,4 @@ def test_failing_http_api_is_retried_before_it_is_reported(
         lambda at, *_: answer("127.0.0.1:1" if at == "127.0.0.1:9000" else at, patient=False),
         "127.0.0.1:9000", CommandError, lambda at, *_: answer(at, patient=True),
     )  # fmt: skip
-    assert not view.nodes[NodeId("n3")].window_fails, "only the specified node is behind the tunnel"
+    assert not view.nodes[NodeId("n3")].http_failure, "only the specified node is behind the tunnel"

@@ -141,7 +141,7 @@ def test_the_signal_is_offered_only_if_it_restarts_the_node(verb: str, nodes_of_
 def test_the_signal_names_the_nodes_that_have_left() -> None:
     cluster = cluster_after("kill")
     view = cluster.view_from(ALL)
-    left = replace(view.nodes["n1"], name="n4", departed=True, window_fails="")
+    left = replace(view.nodes["n1"], name="n4", departed=True, http_failure="")
     commands = dict.fromkeys([*view.nodes, "n4", "n5"], RESTART)
     view = replace(view, nodes={**view.nodes, "n4": left}, launcher="up", restart_commands=commands)
     (text,) = (step.text for step in advice_steps(view, cluster.now) if RESTART in step.text)
@@ -221,7 +221,7 @@ def test_a_paused_node_of_up_gets_only_the_signal_that_resumes_it(monkeypatch) -
         listed = [OwnCluster("up", 4242, tuple(nodes), restart_commands=commands)]
         monkeypatch.setattr("cluster.observe.sources.own_clusters.running_clusters", listed.copy)
         if node_state(view, "n1", cluster.now).word == "suspect":  # No probe has timed out yet.
-            view.nodes["n1"] = replace(view.nodes["n1"], window_fails="")
+            view.nodes["n1"] = replace(view.nodes["n1"], http_failure="")
         texts += [step.text for step in advice_steps(with_launcher(view), cluster.now)]
     assert not any(RESTART in text for text in texts)
     assert any(f"`kill -CONT {nodes[0].pid}`" in text for text in texts)

@@ -130,7 +130,7 @@ def test_the_active_alarms_are_those_of_status() -> None:
     cluster = WrittenCluster(nodes=4)
     cluster.play([10, ("kill", "n4"), 12])
     failures, status = cluster.failure_history(), cluster.status()
-    hanging = replace(status.nodes["n2"], window_fails=HANGS, connected=False)
+    hanging = replace(status.nodes["n2"], http_failure=HANGS, connected=False)
     status = replace(status, nodes={**status.nodes, "n2": hanging})
     history = history_of_running_nodes(failures, cluster.now, (status, cluster.now))
     document = build_incidents_document(failures, cluster.now, history)

@@ -179,7 +179,7 @@ def test_a_lost_probe_of_a_lossy_host_proves_no_outage_and_needs_no_route(name, 
     route = suggest_route_finding([view.nodes[name].window])
     findings = assess_health(replace(view, adapter_findings=(route,)), cluster.now).findings
     assert (route in findings) != is_lossy
-    hanging = {**view.nodes, name: replace(view.nodes[name], window_fails=HANGS)}
+    hanging = {**view.nodes, name: replace(view.nodes[name], http_failure=HANGS)}
     alarm = assess_health(replace(view, nodes=hanging), cluster.now).find_alarm("http-fails")
     assert ("might" in alarm.impact) == is_lossy
 

@@ -268,7 +268,7 @@ def killed_in_demo(assessment: Assessment) -> list[NodeId]:
     if view.launcher not in DEMO_LAUNCHERS:
         return []
     stopped = assessment.nodes_with("stopped")
-    return [name for name in stopped if view.nodes[name].window_fails == REFUSES]
+    return [name for name in stopped if view.nodes[name].http_failure == REFUSES]
 
 
 def _added_nodes(assessment: Assessment, names: Sequence[NodeId]) -> list[NodeId]:
@@ -361,7 +361,7 @@ def _exited_nodes_of_up(assessment: Assessment) -> Sequence[NodeId]:
         if name in assessment.view.forgotten:
             continue  # Its process exits as soon as it meets a peer.
         node = assessment.view.nodes.get(name)
-        if node is None or node.window_fails == REFUSES or _has_stopped(assessment, node):
+        if node is None or node.http_failure == REFUSES or _has_stopped(assessment, node):
             exited.append(name)
     return sorted_nodes(exited)
 

@@ -50,8 +50,8 @@ _SHARED_FAILURES: Final = {
 def check_http_apis(assessment: Assessment) -> Iterator[Finding]:
     view = assessment.view
     failing = nodes_with_failing_api(view, assessment.membership)
-    overloaded = [name for name in failing if view.nodes[name].window_fails == OVERLOADED]
-    encrypted = [name for name in failing if view.nodes[name].window_fails == REQUIRES_TLS]
+    overloaded = [name for name in failing if view.nodes[name].http_failure == OVERLOADED]
+    encrypted = [name for name in failing if view.nodes[name].http_failure == REQUIRES_TLS]
     if unreachable := [name for name in failing if name not in (*overloaded, *encrypted)]:
         yield _failing_api_finding(view, unreachable)
     if encrypted:
@@ -74,7 +74,7 @@ def failure_steps(kind: FailureKind, names: Sequence[NodeId]) -> list[str]:
 
 
 def _failing_api_finding(view: ClusterView, names: list[NodeId]) -> Finding:
-    failures = {view.nodes[name].window_fails for name in names}
+    failures = {view.nodes[name].http_failure for name in names}
     clients = "http:// clients" if failures == {REQUIRES_TLS} else "clients"
     predicate = f"{singular_or_plural(names, 'is', 'are')} not serving {clients}"
     if failures == {HANGS} and has_unstable_link(view, view.at, names):
@@ -110,7 +110,7 @@ def nodes_with_failing_api(view: ClusterView, membership: MemberViews) -> list[N
 
 
 def api_failure_text(failure_code: str) -> str:
-    """Return the display text for a stored value of `NodeView.window_fails`."""
+    """Return the display text for a stored value of `NodeView.http_failure`."""
     return "accepts connections but does not respond" if failure_code == HANGS else failure_code
 
 
@@ -245,7 +245,7 @@ def request_advice(case: Case) -> Iterator[AdviceStep]:
     for kind, names in nodes.items():
         steps = member_steps(kind, joined(names), [failures[name].address for name in names])
         # A refusal without an alarm comes from an address that might be valid only on another host.
-        has_alarm = any(assessment.view.nodes[name].window_fails for name in names)
+        has_alarm = any(assessment.view.nodes[name].http_failure for name in names)
         if kind in ("unreachable", "refused") and not has_alarm:
             if retry := _other_address_step(assessment, names):
                 steps[:1] = retry, f"If that fails too, {uncapitalize(steps[0], ())}"
@@ -259,7 +259,7 @@ def _failures_to_repair(assessment: Assessment) -> dict[NodeId, RequestFailure]:
     failures = member_failures(view, assessment.membership)
     for name in assessment.nodes_with("unread"):
         node = view.nodes[name]
-        if name not in failures and not node.window_fails:  # No attempt has had any result.
+        if name not in failures and not node.http_failure:  # No attempt has had any result.
             failures[name] = RequestFailure("unreachable", node.window or name)
     return {
         name: failure
