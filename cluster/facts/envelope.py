@@ -89,6 +89,8 @@ from cluster.facts.observer import (
     EvidenceObserved,
     FailuresObserved,
     GroupsObserved,
+    HttpConnectionLost,
+    HttpConnectionProbed,
     KeyFollowed,
     MessagesCounted,
     MessagesObserved,
@@ -100,8 +102,6 @@ from cluster.facts.observer import (
     ServiceObserved,
     TrafficObserved,
     WatchSampled,
-    WindowClosed,
-    WindowTried,
     WorkloadCounted,
     WritesAudited,
     WritesCounted,
@@ -208,8 +208,8 @@ Payload = (
     | KeyFollowed
     | CopyObserved
     | DisksAudited
-    | WindowClosed
-    | WindowTried
+    | HttpConnectionLost
+    | HttpConnectionProbed
     | ClockCompared
     | WorkloadCounted
     | WritesCounted

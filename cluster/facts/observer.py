@@ -74,7 +74,7 @@ class DisksAudited(Struct, frozen=True, array_like=True, tag="key.audit"):
     """The nodes that have no record of the key."""
 
 
-class WindowClosed(Struct, frozen=True, array_like=True, tag="window.close"):
+class HttpConnectionLost(Struct, frozen=True, array_like=True, tag="window.close"):
     """An observer lost its connection to a node's HTTP API. The node itself may still be running."""
 
     subject: NodeId
@@ -88,7 +88,7 @@ class WindowClosed(Struct, frozen=True, array_like=True, tag="window.close"):
     """The kind of a failed poll, such as "timeout" or "auth". Empty if unknown."""
 
 
-class WindowTried(Struct, frozen=True, array_like=True, tag="window.try"):
+class HttpConnectionProbed(Struct, frozen=True, array_like=True, tag="window.try"):
     """A node's HTTP API started or stopped accepting new connections, or now fails in a different
     way.
 

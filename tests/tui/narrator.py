@@ -30,7 +30,7 @@ from cluster.facts.node import (
     SuspicionRaised,
     UpdateSource,
 )
-from cluster.facts.observer import ProcessObserved, WindowClosed, WorkloadCounted
+from cluster.facts.observer import HttpConnectionLost, ProcessObserved, WorkloadCounted
 from cluster.observe.view.model import LAB, OBSERVER
 from cluster.protocol.store.ring import build_architecture_ring, build_ring
 from cluster.values.members import Address, Claim, MemberState, NodeId
@@ -187,7 +187,7 @@ class Teller:
         """Kill a node, and record the events that report the kill."""
         self.say(LAB, at, FaultInjected("kill", name))
         self.say(LAB, at + 4 * MS, ProcessObserved(name, "gone", 0, Address("")))
-        self.say(OBSERVER, at + 9 * MS, WindowClosed(name))
+        self.say(OBSERVER, at + 9 * MS, HttpConnectionLost(name))
         self.down.add(name)
         self.deaf[name] = at
 

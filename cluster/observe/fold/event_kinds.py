@@ -20,7 +20,7 @@ from cluster.facts.node import (
     SuspicionRaised,
     TreeCompared,
 )
-from cluster.facts.observer import WindowTried
+from cluster.facts.observer import HttpConnectionProbed
 from cluster.observe.view.model import NodeView, informant
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
@@ -38,7 +38,7 @@ class EventKindAndNode(NamedTuple):
 _KINDS_WITH_SUBJECT: Final = {
     SuspicionRaised: "suspect",
     SuspicionConfirmed: "confirmed",
-    WindowTried: "window.try",
+    HttpConnectionProbed: "window.try",
 }
 
 
@@ -54,9 +54,9 @@ def classify_event(fact: Fact, reporter: NodeView | None) -> EventKindAndNode:
             kind = _membership_event_kind(payload, reporter)
             decided = fact.basis == "reported" and not informant(fact.node, payload.reporter)
             return EventKindAndNode(kind, payload.claim.name, decided=decided)
-        case WindowTried() if payload.why == REQUIRES_TLS:
+        case HttpConnectionProbed() if payload.why == REQUIRES_TLS:
             return EventKindAndNode("window.tls", payload.subject)
-        case SuspicionRaised() | SuspicionConfirmed() | WindowTried():
+        case SuspicionRaised() | SuspicionConfirmed() | HttpConnectionProbed():
             return EventKindAndNode(_KINDS_WITH_SUBJECT[type(payload)], payload.subject)
         case ProbeMissed():
             return EventKindAndNode("probe", payload.target)

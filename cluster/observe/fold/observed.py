@@ -106,7 +106,7 @@ def describe_observed_change(before: ObservedState, payload: Observation) -> Phr
 def _describe_failure_change(before: ObservedState, after: ObservedState) -> Phrase | None:
     """Return a log line with every node whose requests fail for a new reason, or work again.
 
-    `WindowTried` has the lines about an HTTP API that fails for all clients.
+    `HttpConnectionProbed` has the lines about an HTTP API that fails for all clients.
     """
     old, new = observed_failures(before), observed_failures(after)
     changed = {

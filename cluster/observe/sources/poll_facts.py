@@ -32,7 +32,7 @@ from cluster.facts.node import (
     TermBegan,
     TermEnded,
 )
-from cluster.facts.observer import ProcessObserved, ServiceObserved, WindowClosed
+from cluster.facts.observer import HttpConnectionLost, ProcessObserved, ServiceObserved
 from cluster.observe.health.order import ranked
 from cluster.observe.polling.poll import LoggedFact, Poll, PolledNode, PolledState, reported_states
 from cluster.observe.sources.observed_facts import ObservedStateDiffer
@@ -182,7 +182,7 @@ class PollDiffer:
                     (row.last_contact.get(name, 0) for row in poll.rows.values()), default=0
                 )
                 last_response_at = self._last_response_at.get(name, heard)
-                closed = WindowClosed(name, poll.silent[name], last_response_at, failure)
+                closed = HttpConnectionLost(name, poll.silent[name], last_response_at, failure)
                 facts.append(self._make_fact(OBSERVER, poll.at, closed))
             if name not in self._refusing and _refuses_connections(poll, name, self._hung):
                 self._refusing.add(name)

@@ -7,7 +7,7 @@ import pytest
 from cluster.config import MS
 from cluster.facts.envelope import Fact
 from cluster.facts.node import FactsLost, SnapshotTaken
-from cluster.facts.observer import WindowClosed
+from cluster.facts.observer import HttpConnectionLost
 from tests.system.truth.runs.delivery import StreamedCluster
 from tests.tui.tabs.overview.simulated import SimulatedCluster
 
@@ -33,7 +33,7 @@ def test_each_process_has_an_ordered_stream_that_starts_with_a_snapshot() -> Non
     assert isinstance(snapshot.payload, SnapshotTaken)
     assert snapshot.at >= snapshot.payload.started_at + 20 * MS
     assert [fact.seq - snapshot.seq for fact in later] == list(range(1, len(later) + 1))
-    assert WindowClosed("n3") in [fact.payload for fact in facts]
+    assert HttpConnectionLost("n3") in [fact.payload for fact in facts]
     assert facts != sorted(facts, key=lambda fact: fact.at)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.facts.envelope import Fact
-from cluster.facts.observer import WindowClosed
+from cluster.facts.observer import HttpConnectionLost
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.nodes.node_states import node_states
@@ -64,7 +64,7 @@ def test_cut_ends_when_its_process_exits(exit_: str) -> None:
 def test_cut_counts_again_when_the_same_process_reports_again() -> None:
     observer = OpenObserver(Schedule([("cut_one_way", "n1", "n2"), 1]))
     cuts = observer.view.incident_log.cluster.cuts
-    closed = Fact(OBSERVER, 1, 1, observer.now, observer.now, WindowClosed(NodeId("n1")))
+    closed = Fact(OBSERVER, 1, 1, observer.now, observer.now, HttpConnectionLost(NodeId("n1")))
     observer.view = fold(observer.view, [closed])
     assert not observer.view.incident_log.cluster.cuts
     observer.follow([1])  # A resumed stream has no snapshot.

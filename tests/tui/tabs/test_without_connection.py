@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND, ArchitectureName
 from cluster.facts.envelope import Fact
-from cluster.facts.observer import ServiceObserved, WindowClosed
+from cluster.facts.observer import HttpConnectionLost, ServiceObserved
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.observed import ROUTE_FAILED
@@ -36,7 +36,7 @@ def disconnected(architecture: ArchitectureName, cause: str) -> Scene:
     scene = connected(architecture)
     if cause == "silence":
         return replace(scene, now=scene.now + 20 * SECOND)
-    events = [WindowClosed(name) for name in scene.view.nodes]
+    events = [HttpConnectionLost(name) for name in scene.view.nodes]
     if cause == "route":
         events = [
             ServiceObserved((Finding("nobody-reports", "No route", subcode=ROUTE_FAILED),), 0)

@@ -16,9 +16,11 @@ from cluster.analysis.incidents.observed.fault_facts import (
 from cluster.analysis.incidents.observed.node_facts import NodeFactPayload, apply_node_fact
 from cluster.facts.envelope import Fact
 from cluster.facts.node import FaultHealed, FaultInjected, SnapshotTaken
-from cluster.facts.observer import ProcessObserved, WindowClosed
+from cluster.facts.observer import HttpConnectionLost, ProcessObserved
 
-ObservedPayload = NodeFactPayload | FaultInjected | FaultHealed | ProcessObserved | WindowClosed
+ObservedPayload = (
+    NodeFactPayload | FaultInjected | FaultHealed | ProcessObserved | HttpConnectionLost
+)
 """The payload types that incident tracking uses. All other facts are ignored."""
 OBSERVED_KINDS: Final = frozenset(get_args(ObservedPayload))
 
@@ -33,7 +35,7 @@ def apply_fact_to_cluster(
         cluster = cluster.with_time(fact.at)
     cluster = with_faults_of_current_process(cluster, fact)
     match payload:
-        case ProcessObserved() | WindowClosed():
+        case ProcessObserved() | HttpConnectionLost():
             return _apply_reachability_fact(cluster, fact, payload)
         case FaultInjected() | FaultHealed():
             return apply_fault_fact(cluster, fact, payload)
@@ -49,11 +51,11 @@ def apply_fact_to_cluster(
 
 
 def _apply_reachability_fact(
-    cluster: ObservedCluster, fact: Fact, payload: ProcessObserved | WindowClosed
+    cluster: ObservedCluster, fact: Fact, payload: ProcessObserved | HttpConnectionLost
 ) -> ObservedCluster:
     node = cluster.node(payload.subject)
     match payload:
-        case WindowClosed():
+        case HttpConnectionLost():
             # The process might have exited, and then no fact would ever end its faults.
             own = cluster.faults_reported_by(payload.subject)
             node = replace(node, reachable=False, answered_at=payload.answered)

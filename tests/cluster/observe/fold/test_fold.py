@@ -27,7 +27,7 @@ from cluster.facts.node import (
     StallNoticed,
     SuspicionRaised,
 )
-from cluster.facts.observer import WindowClosed
+from cluster.facts.observer import HttpConnectionLost
 from cluster.observe.fold.fold import fold
 from cluster.observe.view.model import (
     EVENTS_MAX,
@@ -169,7 +169,7 @@ def shuffled(facts: list[Fact], random: Random, jitter_us: int) -> list[Fact]:
     lag: dict[NodeId, int] = {}
     arrival: list[tuple[int, int, Fact]] = []
     for index, f in enumerate(facts):
-        stream = f.payload.subject if isinstance(f.payload, WindowClosed) else f.node
+        stream = f.payload.subject if isinstance(f.payload, HttpConnectionLost) else f.node
         due = max(lag.get(stream, 0), f.at + random.randrange(jitter_us))
         lag[stream] = due
         arrival.append((due, index, f))
@@ -292,7 +292,7 @@ def test_flapping_member_is_logged() -> None:
 
 def test_next_fact_marks_a_disconnected_node_as_connected() -> None:
     view = view_after(NodeStarted("demo", 1, 0))
-    closed = fold(view, [Fact(OBSERVER, 1, 1, START + 50, 0, WindowClosed(N1))])
+    closed = fold(view, [Fact(OBSERVER, 1, 1, START + 50, 0, HttpConnectionLost(N1))])
     assert not closed.nodes[N1].connected
     assert fold(closed, [fact(2, StallNoticed(1))]).nodes[N1].connected
 

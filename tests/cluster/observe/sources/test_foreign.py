@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts.node import MemberChanged, SnapshotTaken, SuspicionRaised
-from cluster.facts.observer import WindowClosed
+from cluster.facts.observer import HttpConnectionLost
 from cluster.facts.pack import pack_facts, unpack_facts
 from cluster.observe.fold.fold import fold
 from cluster.observe.polling.addresses import parse_hosts_and_options
@@ -82,7 +82,7 @@ def test_silent_node_is_reported_once() -> None:
     differ = PollDiffer(1)
     differ.diff(look(1, {}))
     (fact,) = differ.diff(look(1.5, {}, "n3"))
-    assert fact.payload == WindowClosed(NodeId("n3"), "no answer", 1_000_000)
+    assert fact.payload == HttpConnectionLost(NodeId("n3"), "no answer", 1_000_000)
     assert differ.diff(look(1.75, {}, "n3")) == []
     again = differ.diff(look(2, {}))
     assert any(isinstance(f.payload, SnapshotTaken) and f.node == "n3" for f in again)
@@ -156,7 +156,7 @@ def test_alive_belief_carries_over_to_a_restarted_node() -> None:
 def test_node_that_never_responded_is_reported_once_with_the_reason() -> None:
     differ = PollDiffer(1)
     facts = differ.diff(look(1, {}, "n9"))
-    assert facts[-1].payload == WindowClosed(NodeId("n9"), "no answer")
+    assert facts[-1].payload == HttpConnectionLost(NodeId("n9"), "no answer")
     view = fold(ClusterView(), facts)
     assert "n9" not in view.nodes
     assert view.events[-1].text == "no answer"

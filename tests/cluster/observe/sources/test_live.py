@@ -23,7 +23,7 @@ from cluster.facts.node import (
     SnapshotTaken,
     StallNoticed,
 )
-from cluster.facts.observer import ProcessObserved, WindowClosed, WindowTried
+from cluster.facts.observer import HttpConnectionLost, HttpConnectionProbed, ProcessObserved
 from cluster.observe.sources import live
 from cluster.observe.sources.live import SILENCE_S, LiveSource
 from cluster.observe.view.model import LAB, OBSERVER
@@ -195,9 +195,9 @@ async def test_lost_connection_is_reported_and_resumed_after_the_last_fact() -> 
         await until(source, from_node(N1, SnapshotTaken))
         port = int(window.address.rsplit(":")[-1])
         await window.close()
-        facts = await until(source, from_node(OBSERVER, WindowClosed))
+        facts = await until(source, from_node(OBSERVER, HttpConnectionLost))
         (closed,) = [f for f in facts if f.node == OBSERVER]
-        assert closed.payload == WindowClosed(N1)
+        assert closed.payload == HttpConnectionLost(N1)
         assert closed.basis == "inferred"
         await window.open(port)
         await soon(lambda: len(window.asked) >= 2)
@@ -270,7 +270,7 @@ async def test_address_that_was_never_tried_does_not_suggest_a_route() -> None:
         await old.say(move(old, new))
         await report_for(1, old)
         await old.close()
-        await until(source, from_node(OBSERVER, WindowClosed))
+        await until(source, from_node(OBSERVER, HttpConnectionLost))
         assert source._routable_members() == {N1}
 
 
@@ -285,7 +285,7 @@ async def test_two_addresses_of_one_node_are_followed_once() -> None:
                 )
             )
             facts += source.drain()
-            assert not any(isinstance(f.payload, WindowClosed) for f in facts)
+            assert not any(isinstance(f.payload, HttpConnectionLost) for f in facts)
 
 
 async def test_invalid_fact_stream_is_an_unreadable_response() -> None:
@@ -321,11 +321,11 @@ async def test_failure_and_recovery_of_new_connections_are_reported(
         source = LiveSource([one.address], probe_http=True)
         source.start()
         try:
-            facts = await until(source, from_node(OBSERVER, WindowTried))
-            assert WindowTried(N2, REFUSES) in [fact.payload for fact in facts]
+            facts = await until(source, from_node(OBSERVER, HttpConnectionProbed))
+            assert HttpConnectionProbed(N2, REFUSES) in [fact.payload for fact in facts]
             await one.say(MemberChanged(two.claim(), None, "gossip", N2))
-            facts = await until(source, from_node(OBSERVER, WindowTried))
-            assert WindowTried(N2) in [fact.payload for fact in facts]
+            facts = await until(source, from_node(OBSERVER, HttpConnectionProbed))
+            assert HttpConnectionProbed(N2) in [fact.payload for fact in facts]
         finally:
             await source.close()
 
@@ -350,13 +350,13 @@ async def test_exit_of_a_hung_node_is_reported_after_it_was_declared_dead(
         source = LiveSource([one.address], probe_http=True)
         source.start()
         try:
-            await until(source, from_node(OBSERVER, WindowTried))
+            await until(source, from_node(OBSERVER, HttpConnectionProbed))
             dead = msgspec.structs.replace(two.claim(), state=MemberState.DEAD)
             await one.say(MemberChanged(dead, MemberState.ALIVE, "gossip", N1))
             await until(source, from_node(N1, MemberChanged))
             failures[two.address] = REFUSES
-            facts = await until(source, from_node(OBSERVER, WindowTried))
-            assert WindowTried(N2, REFUSES) in [fact.payload for fact in facts]
+            facts = await until(source, from_node(OBSERVER, HttpConnectionProbed))
+            assert HttpConnectionProbed(N2, REFUSES) in [fact.payload for fact in facts]
         finally:
             await source.close()
 
@@ -379,12 +379,12 @@ async def test_a_node_that_is_dead_before_its_first_probe_is_reported_as_hung(
             await until(source, from_node(N1, SnapshotTaken))
             dead = msgspec.structs.replace(two.claim(), state=MemberState.DEAD)
             await one.say(MemberChanged(dead, None, "gossip", N1))
-            facts = await until(source, from_node(OBSERVER, WindowTried))
-            assert WindowTried(N2, HANGS) in [fact.payload for fact in facts]
+            facts = await until(source, from_node(OBSERVER, HttpConnectionProbed))
+            assert HttpConnectionProbed(N2, HANGS) in [fact.payload for fact in facts]
             failures[two.address] = later
             await one.say(MemberChanged(two.claim(), MemberState.DEAD, "gossip", N1))
-            facts = await until(source, from_node(OBSERVER, WindowTried))
-            assert WindowTried(N2, later) in [fact.payload for fact in facts]
+            facts = await until(source, from_node(OBSERVER, HttpConnectionProbed))
+            assert HttpConnectionProbed(N2, later) in [fact.payload for fact in facts]
         finally:
             await source.close()
 

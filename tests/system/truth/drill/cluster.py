@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, LAN, MS, SECOND
 from cluster.facts.envelope import Fact
-from cluster.facts.observer import WindowTried
+from cluster.facts.observer import HttpConnectionProbed
 from cluster.observe.fold.fold import fold
 from cluster.observe.sources.history import first_view
 from cluster.observe.state.data.coverage import REFUSING_US
@@ -217,7 +217,7 @@ class DrillCluster(LateObserver):
         failures: list[Fact] = []
         for number, name in enumerate(self.world.hosts, start=1):
             if failure := self._connection_failure(name, vantage):
-                tried = WindowTried(name, failure)
+                tried = HttpConnectionProbed(name, failure)
                 failures.append(
                     Fact(OBSERVER, 1, number, self.now, self.now, tried, (), "inferred")
                 )

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
 from cluster.facts.envelope import Fact
-from cluster.facts.observer import WindowTried
+from cluster.facts.observer import HttpConnectionProbed
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import assess_health
 from cluster.observe.health.verdict import brief_verdict, verdict
@@ -61,7 +61,9 @@ def test_a_probe_from_before_a_resume_counts_only_if_no_later_probe_succeeds() -
     cluster = WatchedCluster(Scenario("none", nodes=3))
     cluster.do("pause", "n3")
     cluster.watch(5)
-    probe = Fact(OBSERVER, 1, 1, cluster.now, cluster.now, WindowTried("n3", HANGS), (), "inferred")
+    probe = Fact(
+        OBSERVER, 1, 1, cluster.now, cluster.now, HttpConnectionProbed("n3", HANGS), (), "inferred"
+    )
     cluster.view = fold(cluster.view, [probe])
     cluster.do("resume", "n3")
     cluster.watch(4)

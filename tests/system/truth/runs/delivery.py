@@ -31,9 +31,9 @@ from cluster.facts.node import FactsLost, FaultHealed, FaultInjected, NodeStoppe
 from cluster.facts.observer import (
     CopyObserved,
     DisksAudited,
+    HttpConnectionLost,
     KeyFollowed,
     ProcessObserved,
-    WindowClosed,
 )
 from cluster.observe.view.model import LAB, OBSERVER
 from cluster.runtime.http_api.routes_admin import GATHER_S
@@ -95,7 +95,7 @@ class _Stream:
         if not self._has_stopped_cleanly:
             self.hold_unsent(now)
         self._held = []
-        self.send(replace(self.snapshot, payload=WindowClosed(self.snapshot.node)), now)
+        self.send(replace(self.snapshot, payload=HttpConnectionLost(self.snapshot.node)), now)
 
     def take_arrived(self, now: int, late_us: int, not_before: int) -> Iterator[_InFlight]:
         while self._in_flight and self._in_flight[0].arrives_at + late_us <= now:
@@ -199,7 +199,7 @@ class Delivery:
             due += stream.take_arrived(now, self._late_us.get(name, 0), self._late_since)
         for _, at, fact in sorted(due, key=lambda each: each.arrives_at):
             self._copies.poll_until(at)
-            if not isinstance(fact.payload, WindowClosed):
+            if not isinstance(fact.payload, HttpConnectionLost):
                 self._copies.connected[fact.node] = fact.epoch
                 self._arrived.append(fact)
             elif self._copies.connected.get(fact.node) == fact.epoch:

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from cluster.config import DEMO, SECOND, ArchitectureName, Config
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MessageReceived, MessageSent, PulseReported, SnapshotTaken
-from cluster.facts.observer import WindowTried
+from cluster.facts.observer import HttpConnectionProbed
 from cluster.observe.fold.fold import fold
 from cluster.observe.sources.history import first_view
 from cluster.observe.view.model import OBSERVER, ClusterView
@@ -173,7 +173,7 @@ class LateObserver:
         return [fact for each in snapshots for fact in self._retained[each.node, each.epoch].read()]
 
     def _probes(self) -> list[Fact]:
-        probes = [WindowTried(name, HANGS) for name in sorted(self.paused)]
+        probes = [HttpConnectionProbed(name, HANGS) for name in sorted(self.paused)]
         return [
             Fact(OBSERVER, 1, number, self.now, self.now, probe, (), "inferred")
             for number, probe in enumerate(probes, start=1)

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
-from cluster.facts.observer import WindowTried
+from cluster.facts.observer import HttpConnectionProbed
 from cluster.observe.fold.fold import fold
 from cluster.observe.view.model import OBSERVER
 from tests.system.truth.judges.owner_checks import BAR, panel_text
@@ -63,7 +63,7 @@ def test_events_shortens_all_names_instead_of_cutting_a_sentence(size) -> None:
 
 def test_events_has_a_short_sentence_for_a_closed_http_port() -> None:
     scene = failure(CITIES)[4]
-    refusal = WindowTried(CITIES[0], "refuses connections")
+    refusal = HttpConnectionProbed(CITIES[0], "refuses connections")
     view = fold(scene.view, [Fact(OBSERVER, 1, 1, scene.now, scene.now, refusal, (), "inferred")])
     events = panel_text(paint_screen("overview", replace(scene, view=view), 120, 36), "6 Events")
     assert re.search("serves no clients|isn't serving *$", events, re.MULTILINE)
