@@ -198,7 +198,7 @@ KINDS: Final[dict[type[Struct], FactHandlers]] = dict((
     _handler_entry(
         PersistFailed,
         lambda p, *_: Phrase(f"failed to write to its disk: {p.reason}", "bad"),
-        update_node=lambda node, fact, p: replace(node, refused_at=fact.at, refusal=p.reason, disk_full=p.disk_full, disk_cause=p.disk_cause),
+        update_node=lambda node, fact, p: replace(node, disk_error_at=fact.at, refusal=p.reason, disk_full=p.disk_full, disk_cause=p.disk_cause),
     ),
     _handler_entry(RecordCorrupted, log_lines.describe_corrupt_record, update_view=ViewDraft.on_record_corrupted),
     _handler_entry(KindUnknown, log_lines.describe_unknown_event_kind, suppress_repeats=True),

@@ -96,7 +96,7 @@ def _with_reported_state(
         waiting_on=node.waiting_on if report.receiving else "",
         hints=report.hints,
         trees=report.trees,
-        refused_at=fact.at if report.disk_error else node.refused_at,
+        disk_error_at=fact.at if report.disk_error else node.disk_error_at,
         refusal=report.disk_error or node.refusal,
         disk_full=report.disk_full if report.disk_error else node.disk_full,
         disk_cause=report.disk_cause if report.disk_error else node.disk_cause,

@@ -351,7 +351,7 @@ class NodeView(Struct, frozen=True, gc=False):
     """For an external system, the kinds of data that it reports."""
     extras: tuple[tuple[str, str], ...] = ()
     """Figures that are specific to an external system, as (name, value) for display."""
-    refused_at: int = 0
+    disk_error_at: int = msgspec.field(name="refused_at", default=0)
     """The time of the node's last failed disk write, or 0."""
     refusal: str = ""
     """The reason for the node's last failed disk write."""

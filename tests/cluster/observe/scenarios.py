@@ -141,7 +141,7 @@ def without(view: ClusterView, *lost: str, state: MemberState = MemberState.DEAD
     return replace(view, nodes=rows)
 
 
-def began_again(*restarted: NodeId, refused_at: int = 0) -> ClusterView:
+def began_again(*restarted: NodeId, disk_error_at: int = 0) -> ClusterView:
     """Return a view of three nodes in which the `restarted` nodes have restarted without rejoining.
     These nodes and the remaining nodes consider each other dead.
     """
@@ -155,7 +155,7 @@ def began_again(*restarted: NodeId, refused_at: int = 0) -> ClusterView:
             else replace(held, epoch=held.epoch + (other in restarted))
             for other, held in node.beliefs.items()
         }
-        drops = {three.nodes[other].gossip: refused_at for other in apart if refused_at}
+        drops = {three.nodes[other].gossip: disk_error_at for other in apart if disk_error_at}
         began = node.started_at - 60 * SECOND
         rows[name] = replace(node, beliefs=beliefs, other_secrets=drops, started_at=began)
         if name in restarted:
@@ -358,9 +358,9 @@ _BUILDERS: dict[str, Callable[[], Moment]] = {
     "two-of-three-left": lambda: _latest(without(quiet(3), "n3")),
     "three-nodes": lambda: _latest(quiet(3)),
     "all-copying": lambda: _latest(changed(_copying(quiet(4)), started_at=0)),
-    "other-secret": lambda: _latest(began_again(N3, refused_at=quiet(3).at - SECOND)),
+    "other-secret": lambda: _latest(began_again(N3, disk_error_at=quiet(3).at - SECOND)),
     "restarted-cut-off": lambda: _latest(began_again(N3)),
-    "old-secret-errors": lambda: _latest(began_again(N3, refused_at=quiet(3).at - 60 * SECOND)),
+    "old-secret-errors": lambda: _latest(began_again(N3, disk_error_at=quiet(3).at - 60 * SECOND)),
     "newcomer-with-other-secret": lambda: _latest(
         changed(quiet(1), other_secrets={"10.0.0.7:7400": quiet(1).at - SECOND})
     ),

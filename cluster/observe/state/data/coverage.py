@@ -231,9 +231,9 @@ of its disk. A disk that keeps rejecting writes is reported again afterwards.
 
 def refuses_writes(node: NodeView, now: int) -> bool:
     """Return whether a live node's disk rejects writes, so that the node can't acknowledge any."""
-    if node.disk_freed_at and node.refused_at <= node.disk_freed_at + FREEING_US:
+    if node.disk_freed_at and node.disk_error_at <= node.disk_freed_at + FREEING_US:
         return False
-    return node.refused_at > 0 and now - node.refused_at < REFUSING_US and is_live(node, now)
+    return node.disk_error_at > 0 and now - node.disk_error_at < REFUSING_US and is_live(node, now)
 
 
 MIN_SUCCESS_RATE: Final = 0.9

@@ -26,7 +26,7 @@ def test_unknown_code_from_a_later_release_is_sorted_last() -> None:
 def test_reasons_name_all_nodes_and_the_whole_cause() -> None:
     view = view_at(QUIET)
     names = tuple(view.nodes)
-    apart = {name: replace(view.nodes[name], refused_at=QUIET, refusal="full") for name in names}
+    apart = {name: replace(view.nodes[name], disk_error_at=QUIET, refusal="full") for name in names}
     (alarm,) = alarms(replace(view, nodes=apart), QUIET)
     assert alarm.code == "writes-refused"
     assert all(name in describe_finding(alarm) for name in names)

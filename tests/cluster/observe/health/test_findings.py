@@ -402,7 +402,7 @@ def test_watch_reports_new_findings_and_ignores_ages_and_counts() -> None:
 
 def test_status_shows_a_nodes_advice_for_its_full_disk() -> None:
     advice = "the disk is full: free some space where n3 keeps its data"
-    report = build_status(changed(view_at(QUIET), N3, refused_at=QUIET, refusal=advice), QUIET)
+    report = build_status(changed(view_at(QUIET), N3, disk_error_at=QUIET, refusal=advice), QUIET)
     assert f"- n3: {advice}." in status_text(report)
 
 

@@ -99,7 +99,7 @@ def test_failing_reads_are_reported_with_failing_writes() -> None:
     )
     share = str(round(100 * unread / ring.partitions))
     assert figures(shown_text(verdict(view, END), "too-few-owners")) == [share]
-    began = changed(view, started_at=END - SECOND, refused_at=0)
+    began = changed(view, started_at=END - SECOND, disk_error_at=0)
     assert not alarms(began, END), "their first copies are on their way"
 
 

@@ -46,7 +46,7 @@ def test_the_home_screen_explains_another_secret() -> None:
 
 def test_secret_of_the_larger_side_is_the_reference() -> None:
     now = quiet(3).at
-    view = began_again(N2, N3, refused_at=now - SECOND)
+    view = began_again(N2, N3, disk_error_at=now - SECOND)
     secret = find_secret_mismatch(view, member_agreement(view, now), now)
     assert secret is not None
     assert secret.nodes == (N1,)

@@ -70,7 +70,7 @@ def test_failover_needs_any_one_node_and_names_its_leader():
 
 
 def test_full_disk_counts_for_reads_only_and_a_stopped_node_for_nothing():
-    view = changed(changed(quiet(4), N3, refused_at=quiet(4).at), N4, process="gone")
+    view = changed(changed(quiet(4), N3, disk_error_at=quiet(4).at), N4, process="gone")
     assert requirements(view, "quorum") == [((N1, N2), 2), ((N1, N2, N3), 2)]
 
 

@@ -216,7 +216,7 @@ def _is_setting_up(nodes: list[NodeView], now: int) -> bool:
             return False
         # Founders briefly wait for each other to adopt the ring.
         is_stalled = node.waiting_on and now - first > COMING_US
-        if node.previous_ring is not None or is_stalled or node.refused_at:
+        if node.previous_ring is not None or is_stalled or node.disk_error_at:
             return False
         if any(row.keys or row.state == "cancelled" for row in node.transfers.values()):
             return False
