@@ -51,7 +51,7 @@ def known_address(client_address: str, peer_address: str) -> str | None:
 def _uptime_us(node: NodeView, now: int) -> int | None:
     if not node.started_at or not is_live(node, now):
         return None
-    if node.engine_info is not None and node.started_at >= node.told_from:
+    if node.engine_info is not None and node.started_at >= node.snapshot_at:
         return None  # The time of the first poll stands in for a start that isn't reported.
     return max(0, now - node.started_at)
 

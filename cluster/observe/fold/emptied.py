@@ -69,7 +69,7 @@ def _reaches_informed_peer(node: NodeView, nodes: Mapping[NodeId, NodeView]) -> 
         if belief.state is not ALIVE or peer is None or peer.emptied:
             continue
         # A peer that has restarted might be empty too, until its first snapshot says otherwise.
-        has_current_snapshot = peer.epoch >= belief.epoch and peer.told_from > 0
+        has_current_snapshot = peer.epoch >= belief.epoch and peer.snapshot_at > 0
         if has_current_snapshot or not peer.disk:
             return True
     return False

@@ -198,7 +198,7 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         architecture=payload.architecture,
         rule=payload.followed_master,
         engine_info=payload.engine_info,
-        told_from=fact.at,
+        snapshot_at=fact.at,
         other_secrets=payload.other_secrets,
     )
 

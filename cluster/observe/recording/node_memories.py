@@ -40,8 +40,8 @@ class NodeMemories:
                 self._truncated.add(fact.node)
         for name, node in view.nodes.items():
             self._listed_at.setdefault(name, now)
-            if node.told_from:
-                self._snapshot_at.setdefault(name, node.told_from)
+            if node.snapshot_at:
+                self._snapshot_at.setdefault(name, node.snapshot_at)
 
     def coverage(self, view: ClusterView) -> TroubleList:
         """Return a list without rows. `view` is the latest one."""

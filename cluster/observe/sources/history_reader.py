@@ -114,4 +114,4 @@ def _can_check(view: ClusterView, now: int) -> bool:
     disagreements.
     """
     reporting = [node for node in view.nodes.values() if is_live(node, now)]
-    return bool(reporting) and all(node.told_from for node in reporting)
+    return bool(reporting) and all(node.snapshot_at for node in reporting)

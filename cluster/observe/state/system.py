@@ -98,7 +98,7 @@ def reports_metric(view: ClusterView, metric: ReportedFigure) -> bool:
 
 def first_poll_at(view: ClusterView) -> TimeUs:
     """Return the time of the oldest snapshot of a node, or 0 if no node has responded."""
-    return min((node.told_from for node in view.nodes.values() if node.told_from), default=0)
+    return min((node.snapshot_at for node in view.nodes.values() if node.snapshot_at), default=0)
 
 
 def never_responded(view: ClusterView, name: NodeId) -> bool:

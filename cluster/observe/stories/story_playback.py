@@ -364,7 +364,7 @@ def _last_stream_opened_at(view: ClusterView) -> int:
     """Return the time before which a late observer lacks some node's part in each request, or 0."""
     if not view.history_begins_at:
         return 0
-    return max((node.told_from for node in view.nodes.values()), default=0)
+    return max((node.snapshot_at for node in view.nodes.values()), default=0)
 
 
 def _example_request(

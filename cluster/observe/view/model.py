@@ -355,7 +355,7 @@ class NodeView(Struct, frozen=True, gc=False):
     """The time of the node's last failed disk write, or 0."""
     refusal: str = ""
     """The reason for the node's last failed disk write."""
-    told_from: int = 0
+    snapshot_at: int = msgspec.field(name="told_from", default=0)
     """The time of the node's last snapshot. Messages that it received earlier might not have been
     reported.
     """

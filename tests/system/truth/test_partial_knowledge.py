@@ -71,7 +71,7 @@ def test_split_that_only_one_side_remembers_is_not_called_a_failure() -> None:
 @pytest.mark.slow
 def test_request_from_before_the_last_stream_opened_is_no_example() -> None:
     cluster = StreamedCluster(3, background_writes=False, answers_per_s=12)
-    late = replace(cluster.view.nodes[NodeId("n3")], told_from=cluster.now)
+    late = replace(cluster.view.nodes[NodeId("n3")], snapshot_at=cluster.now)
     view = replace(cluster.view, nodes=cluster.view.nodes | {late.name: late}, history_begins_at=1)
     assert refresh_saved_traces(NO_STORIES, view, cluster.now, "").playing.subject != "operation"
 

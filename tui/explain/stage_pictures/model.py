@@ -122,7 +122,7 @@ class Stage(NamedTuple):
         if self.snapshot is not None and not self.is_running:
             starts = [node.streamed_since for node in self.snapshot.nodes if node.sees]
         else:
-            starts = [n.told_from for n in self.view.nodes.values() if is_live(n, self.view.at)]
+            starts = [n.snapshot_at for n in self.view.nodes.values() if is_live(n, self.view.at)]
         is_complete = all(start is None or 0 < start <= since for start in starts)
         return bool(starts) and is_complete and self.has_all_reports
 

@@ -418,7 +418,7 @@ def _with_end_of_change(episode: Episode, state: DraftState, scope: Scope, now: 
     node = state.node(scope.id.subject)
     reported_at = max((each.last_at for each in episode.reports), default=scope.id.began)
     is_draining = node.drain is not None and not node.drain.done
-    is_awaited = not node.told_from and now - scope.id.began < _CONNECT_US
+    is_awaited = not node.snapshot_at and now - scope.id.began < _CONNECT_US
     is_working = (node.filling or is_draining or is_awaited) and node.process != "gone"
     if (is_working and not episode.ended) or now - reported_at < _JOIN_QUIET_US:
         return episode

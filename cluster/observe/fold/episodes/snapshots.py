@@ -56,7 +56,7 @@ def take_snapshot(view: ClusterView, scope: Scope) -> ClusterSnapshot:
             is_replica=name in owners,
             sees=_count_opinions(node, scope) if is_reporting else (),
             hints=node.hint_count if is_reporting else 0,
-            streamed_since=node.told_from,
+            streamed_since=node.snapshot_at,
             liveness=liveness(view, name, view.at),
         )
         nodes.append(_with_accused(snapshot, node, scope))

@@ -155,7 +155,7 @@ def _several_masters_finding(assessment: Assessment) -> Finding:
     since = [leading_since(view, name) for name in masters]
     age = ""
     # A term that only the latest poll has found can have begun at any earlier time.
-    latest_polls = {view.nodes[name].told_from for name in masters}
+    latest_polls = {view.nodes[name].snapshot_at for name in masters}
     if all(since) and max(since) not in latest_polls:
         age = f" for {duration(assessment.now - max(since))}"
     count, quantifier = str(len(masters)), "all"

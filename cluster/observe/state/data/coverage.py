@@ -177,7 +177,7 @@ def live_replica_histogram(
     """Return `Assessment.replica_counts` for nodes that aren't part of a finished view yet. The result
     is empty if a node's history doesn't say which partitions the node is receiving.
     """
-    if any(n.filling and not n.filling_partitions and not n.told_from for n in nodes.values()):
+    if any(n.filling and not n.filling_partitions and not n.snapshot_at for n in nodes.values()):
         return ()
     replicas = replicas_on_best_side(nodes, membership, now)
     return replica_histogram(replicas, wanted_replicas(nodes, most_common_ring(nodes, now)))
