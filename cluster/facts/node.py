@@ -12,7 +12,7 @@ from cluster.values.faults import Direction, FaultKind
 from cluster.values.figures import NO_FIGURES, ReportedFigures
 from cluster.values.key_names import KeyName
 from cluster.values.link_evidence import LinkEvidence
-from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.members import Address, MemberRecord, MemberState, NodeId
 from cluster.values.pipelines import StageRow, Way
 from cluster.values.protection import ProtectionState
 from cluster.values.rooms import Token
@@ -449,9 +449,9 @@ class SuspicionRefuted(Struct, frozen=True, array_like=True, tag="suspect.refute
 
 
 class MemberChanged(Struct, frozen=True, array_like=True, tag="member.state"):
-    """The node updated its membership record for one member. `claim` is the new record."""
+    """The node updated its membership record for one member. `record` is the new record."""
 
-    claim: Claim
+    record: MemberRecord = msgspec.field(name="claim")
     old: MemberState | None
     via: UpdateSource
     reporter: NodeId = msgspec.field(name="teller")

@@ -44,7 +44,9 @@ async def is_serving(
     )
     ring_members = frozenset(snapshot.ring.members)
     alive = {
-        member.claim.name for member in snapshot.members if member.claim.state is MemberState.ALIVE
+        member.record.name
+        for member in snapshot.members
+        if member.record.state is MemberState.ALIVE
     }
     known = frozenset((*alive, snapshot.name))
     if allow_absent_members:

@@ -59,9 +59,9 @@ class AvailabilityCheck:
 
     def _reach(self, unreachable: frozenset[NodeId]) -> Reach:
         members = self._members
-        names = [name for name in self._placement.ring.members if name in members.claims]
+        names = [name for name in self._placement.ring.members if name in members.records]
         responding = frozenset(filter(members.is_alive_or_suspect, names)) - unreachable
-        return Reach({name: members.claims[name].state for name in names}, responding)
+        return Reach({name: members.records[name].state for name in names}, responding)
 
     def _count_unreadable(self, reach: Reach) -> int:
         reads, ring, me = self._coordinator.reads, self._placement.ring, self._out.name

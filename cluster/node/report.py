@@ -234,7 +234,7 @@ class NodeStatusReporter(Struct):
     def snapshot(self) -> SnapshotTaken:
         """Return a snapshot of the node's complete state."""
         sources = self.sources
-        own = sources.members.own_claim
+        own = sources.members.own_record
         snapshot = SnapshotTaken(
             name=own.name,
             incarnation=own.incarnation,
@@ -297,7 +297,7 @@ class NodeStatusReporter(Struct):
         self.operations.add_delays(measured.lag_us, measured.commit_us, round_trips.values())
         report = PulseReported(
             interval_us=out.now - self.pulsed_at,
-            incarnation=sources.members.own_claim.incarnation,
+            incarnation=sources.members.own_record.incarnation,
             rates=self._take_operation_rates(),
             sent=dict(out.sent),
             received=dict(out.received),

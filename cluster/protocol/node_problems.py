@@ -34,8 +34,8 @@ def problems_by_code(state: SnapshotTaken) -> dict[str, bool]:
     protection = state.protection or ProtectionState()
     links = state.figures.availability or Availability()
     unproven = [state.name] if state.unproven else []
-    claims = (member.claim for member in state.members if not member.claim.is_forcibly_removed)
-    departed = {claim.name for claim in claims if claim.state is MemberState.LEFT}
+    records = (member.record for member in state.members if not member.record.is_forcibly_removed)
+    departed = {record.name for record in records if record.state is MemberState.LEFT}
     return {
         "replicas-lost": "lost" in losses,
         "owners-removed": "unreachable" in losses,
@@ -83,7 +83,7 @@ def knows_of_alarm(state: SnapshotTaken) -> bool:
     if state.figures.availability is not None and state.figures.availability.silent_peers:
         return True
     expected_states = (MemberState.ALIVE, MemberState.LEFT)
-    return any(member.claim.state not in expected_states for member in state.members)
+    return any(member.record.state not in expected_states for member in state.members)
 
 
 def lapses_by_peer(state: SnapshotTaken, now: int) -> dict[str, int]:

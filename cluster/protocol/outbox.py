@@ -35,7 +35,7 @@ from cluster.protocol.holds import TimerHold
 from cluster.protocol.inputs import RequestId, TimerKey
 from cluster.protocol.messages import KINDS, PROTOCOL, BroadcastItem, Compound, Message, Packet
 from cluster.values.key_names import format_key, name_of_key, name_to_report
-from cluster.values.members import NOBODY, Address, Claim, NodeId
+from cluster.values.members import NOBODY, Address, MemberRecord, NodeId
 from cluster.values.request_counts import RequestCounter
 from cluster.values.request_errors import RequestService
 
@@ -92,7 +92,7 @@ class Outbox:
         """The next value of `PulseReported.options_warning`."""
         self.requests = RequestCounter()
         """The responses to clients since the last metrics report."""
-        self.piggyback: Callable[[int], tuple[Claim, ...]] = lambda _free_bytes: ()
+        self.piggyback: Callable[[int], tuple[MemberRecord, ...]] = lambda _free_bytes: ()
         self.on_writes: Callable[[tuple[DiskWrite, ...]], None] = lambda _writes: None
         """Callback that receives every batch of writes before it is passed to the driver."""
         self.effects: list[Effect] = []
@@ -214,7 +214,7 @@ class Outbox:
         traced: bool | None = None,
         key: bytes = b"",
         about: NodeId = NOBODY,
-        claims: tuple[Claim, ...] = (),
+        records: tuple[MemberRecord, ...] = (),
         piggyback_bytes: int = 0,
     ) -> tuple[FactId, ...]:
         """Send a message to another node.
@@ -237,8 +237,8 @@ class Outbox:
         else:
             self.untraced += 1
         if piggyback_bytes:
-            included = {claim.name for claim in claims}
-            claims += tuple(c for c in self.piggyback(piggyback_bytes) if c.name not in included)
+            included = {record.name for record in records}
+            records += tuple(c for c in self.piggyback(piggyback_bytes) if c.name not in included)
         hlc = (
             self._hlc + 1
         )  # This inlines `_next_hlc_timestamp`, because it runs for every message.
@@ -253,7 +253,7 @@ class Outbox:
             hlc,
             traced,
             body,
-            claims,
+            records,
             self.identity,
             PROTOCOL,
         )

@@ -88,7 +88,7 @@ class IncidentFacts:
             # Thousands of rooms would take more memory than all other facts.
             fact = replace(fact, payload=replace(payload, rooms=()))
         elif isinstance(payload, MemberChanged):
-            self._end_hint_runs(payload.claim.name)
+            self._end_hint_runs(payload.record.name)
         elif isinstance(payload, MasterChosen) and payload.master:
             self._master_choices.append(fact)
         elif isinstance(payload, WritesDiscarded):

@@ -292,19 +292,19 @@ _STATE_PHRASES: Final = {
 def _log_message_for_fact(fact: Fact) -> str:
     """Return the log message for an event (fact), or "" if the event isn't relevant to an operator."""
     match fact.payload:
-        case MemberChanged(claim, old, via) if claim.name != fact.node:
+        case MemberChanged(record, old, via) if record.name != fact.node:
             is_suspicion = (
-                MemberState.SUSPECT in (claim.state, old) and claim.state < MemberState.DEAD
+                MemberState.SUSPECT in (record.state, old) and record.state < MemberState.DEAD
             )
-            if is_suspicion or (claim.draining and claim.state is MemberState.ALIVE):
+            if is_suspicion or (record.draining and record.state is MemberState.ALIVE):
                 return ""
-            location = f" at {claim.gossip}" if claim.state is MemberState.ALIVE else ""
+            location = f" at {record.gossip}" if record.state is MemberState.ALIVE else ""
             if via == "boot":
-                saved = f"{claim.name} as {claim.label}{location}"
+                saved = f"{record.name} as {record.label}{location}"
                 return f"the member list from before the restart has {saved}"
-            if claim.has_stopped:
-                return f"{claim.name} has stopped, and remains a member"
-            return f"{claim.name} {_STATE_PHRASES[claim.state]}{location}"
+            if record.has_stopped:
+                return f"{record.name} has stopped, and remains a member"
+            return f"{record.name} {_STATE_PHRASES[record.state]}{location}"
         case SuspicionRefuted(was=was, accuser=accuser) if was is not MemberState.SUSPECT:
             return f"refuted a report from {accuser} that this node was {was.label}"
         case PersistFailed(reason):

@@ -63,8 +63,8 @@ class NodeTotals(Struct):
         match payload:
             case PulseReported() as pulse:
                 self._add_metrics_report(pulse)
-            case MemberChanged(claim=claim):
-                self.state_changes[claim.state.label] += 1
+            case MemberChanged(record=record):
+                self.state_changes[record.state.label] += 1
             case SuspicionRaised():
                 self.events["suspicions"] += 1
             case StallNoticed():

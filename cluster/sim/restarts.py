@@ -225,7 +225,7 @@ class RestartTrial:
         """Return the snapshots that a one-shot `status` collects: those of a node, and of the
         running nodes at the addresses of its members.
         """
-        members = self._cluster.node(host.name).members.claims
+        members = self._cluster.node(host.name).members.records
         queries = [(name, SnapshotQuery()) for name in members if self.world.hosts[name].running]
         responses = [each.response for each in self._cluster.send_requests(queries)]
         return [response for response in responses if isinstance(response, Fact)]

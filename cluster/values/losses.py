@@ -14,7 +14,7 @@ LOSSES_MAX: Final = 65_536
 """Maximum number of loss records in a message or on a node."""
 
 DiskId = tuple[Name, Count]
-"""One data directory: the name of its node and its `Claim.disk`."""
+"""One data directory: the name of its node and its `MemberRecord.disk`."""
 DiskIds = Annotated[tuple[DiskId, ...], Meta(max_length=65_536)]
 
 

@@ -8,7 +8,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.values.members import NOBODY, Address, Claim, NodeId
+from cluster.values.members import NOBODY, Address, MemberRecord, NodeId
 from cluster.values.rooms import Token
 
 PORT_LABEL: Final = "PORT"
@@ -20,7 +20,7 @@ SHELL_LABEL: Final = "remote iex shell"
 class KnownMember(Struct, frozen=True, array_like=True):
     """A node's record of one member, as it appears in a snapshot."""
 
-    claim: Claim
+    record: MemberRecord = msgspec.field(name="claim")
     since: int
     """Time at which the member entered its current state."""
     last_contact: int = msgspec.field(name="heard")

@@ -162,7 +162,7 @@ def partitions_of_own_cluster(seeds: Collection[str], cluster_name: str) -> int 
             snapshot = _verified_snapshot(cluster)
         if snapshot is None:
             continue
-        addresses = {member.claim.gossip for member in snapshot.members}
+        addresses = {member.record.gossip for member in snapshot.members}
         if not any(addresses.intersection(resolve_all(seed)) for seed in seeds):
             continue
         name = snapshot.cluster.rpartition("/")[0]

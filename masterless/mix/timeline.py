@@ -218,7 +218,7 @@ class Timeline:
         return finding.alarm and not (self.separated_nodes and finding.code in SEPARATION_CODES)
 
     def _report_connection(self, fact: Fact, change: MemberChanged) -> None:
-        peer, is_alive = change.claim.name, change.claim.state is MemberState.ALIVE
+        peer, is_alive = change.record.name, change.record.state is MemberState.ALIVE
         if peer != fact.node and is_alive != (change.old is MemberState.ALIVE):
             self.quiet_since = max(self.quiet_since, fact.at)
             text = f"{fact.node} {'connected to' if is_alive else 'lost'} {peer}."

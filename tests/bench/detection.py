@@ -66,8 +66,8 @@ class Trial:
             said = fact.payload
             if (
                 isinstance(said, MemberChanged)
-                and said.claim.name == self.subject
-                and said.claim.state is state
+                and said.record.name == self.subject
+                and said.record.state is state
                 and fact.at >= since
                 and fact.node != self.subject
             ):
@@ -157,8 +157,8 @@ async def short_pauses(nodes: int, repeats: int) -> bool:
             await on.lab.apply("resume", subject)
             await settled(on)
             said = [f.payload for f in trial.facts() if isinstance(f.payload, MemberChanged)]
-            deaths.append(sum(1 for each in said if each.claim.state is MemberState.DEAD))
-            doubts.append(sum(1 for each in said if each.claim.state is MemberState.SUSPECT))
+            deaths.append(sum(1 for each in said if each.record.state is MemberState.DEAD))
+            doubts.append(sum(1 for each in said if each.record.state is MemberState.SUSPECT))
     ok = figure("2 s pause: views that declared a member dead", deaths, "views", budget=0)
     figure("2 s pause: views that suspected a member", doubts, "views")
     return ok

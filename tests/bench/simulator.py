@@ -28,7 +28,7 @@ from cluster.protocol.messages import GetRequest, PutRequest
 from cluster.sim.options import options_from_seed
 from cluster.sim.simulator import EPOCH_US, START, World
 from cluster.sim.workers import reduce_gc_frequency
-from cluster.values.members import Claim, MemberState
+from cluster.values.members import MemberRecord, MemberState
 from tests.bench.figures import figure
 from tests.cluster.sim.trials import run_trial
 
@@ -98,14 +98,14 @@ def many(nodes: int, virtual_s: int = 30) -> tuple[float, float]:
     world = World(1, LAN)
     epoch = START // EPOCH_US + 1
     hosts = [world.host(f"n{index}") for index in range(1, nodes + 1)]
-    claims = tuple(
-        Claim(h.name, epoch, 0, MemberState.ALIVE, h.address, h.http_address)
+    records = tuple(
+        MemberRecord(h.name, epoch, 0, MemberState.ALIVE, h.address, h.http_address)
         for h in sorted(hosts, key=lambda h: h.name)
     )
     # Every node starts with the current incarnation of every member, so no node has to join.
     for host in hosts:
-        known = tuple(claim for claim in claims if claim.name != host.name)
-        names = tuple(claim.name for claim in claims)
+        known = tuple(record for record in records if record.name != host.name)
+        names = tuple(record.name for record in records)
         memory = SavedState(known, names, tuple(range(LAN.ring.partitions)))
         host.disk.epoch = epoch - 1
         host.disk.durable.metas["memory"] = msgspec.msgpack.encode(memory)

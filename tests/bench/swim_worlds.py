@@ -25,7 +25,7 @@ from cluster.node.node import Node
 from cluster.protocol.inputs import PacketReceived
 from cluster.protocol.messages import PROTOCOL, Gossip, Packet
 from cluster.sim.simulator import START, World
-from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.members import Address, MemberRecord, MemberState, NodeId
 from tests.cluster.sim.host_faults import block_messages, unblock_messages
 
 AWAKE_AGAIN_US: Final = 1_000_000 * SECOND
@@ -63,12 +63,12 @@ def acquainted(members: int, seed: int, config: Config, *, in_step: bool = False
     for name in sorted(names, key=lambda n: (delay[n], n)):
         world.run(START + delay[name])
         world.start(name)
-    claims = [node(world, name).members.own_claim for name in names]
+    records = [node(world, name).members.own_record for name in names]
     for name in names:
         roster = node(world, name).members.roster
-        for claim in claims:
-            if claim.name != name:
-                roster.put(claim)
+        for record in records:
+            if record.name != name:
+                roster.put(record)
     world.run(START + 2 * SECOND)
     return world
 
@@ -92,7 +92,7 @@ def spread_s(members: int, seed: int, shares: tuple[float, ...], plants: int) ->
 
         def watch(fact: Fact, subject: NodeId = subject, reported: list[int] = reported) -> None:
             payload = fact.payload
-            if isinstance(payload, MemberChanged) and payload.claim.name == subject:
+            if isinstance(payload, MemberChanged) and payload.record.name == subject:
                 reported.append(world.now)
 
         world.watchers.append(watch)
@@ -118,7 +118,7 @@ def _accuse(world: World, subject: NodeId) -> None:
     The member's direct response is lost, so only its gossip and its probes spread the update.
     """
     accused = node(world, subject)
-    claim = replace(accused.members.own_claim, state=MemberState.SUSPECT)
+    record = replace(accused.members.own_record, state=MemberState.SUSPECT)
     packet = Packet(
         LAN.cluster,
         NodeId("stranger"),
@@ -127,7 +127,7 @@ def _accuse(world: World, subject: NodeId) -> None:
         0,
         False,
         Gossip(),
-        (claim,),
+        (record,),
         accused.identity.cluster_id,
         protocol=PROTOCOL,
     )
@@ -271,7 +271,7 @@ def accusations(stress: Stress, config: Config, seed: int) -> Accusations:
         payload = fact.payload
         if isinstance(payload, PulseReported):
             counts["sent"] += sum(payload.sent.values())
-        elif isinstance(payload, MemberChanged) and _wrongly_dead(payload.claim, sick):
+        elif isinstance(payload, MemberChanged) and _wrongly_dead(payload.record, sick):
             counts["all"] += 1
             counts["healthy"] += fact.node not in sick
 
@@ -290,8 +290,8 @@ def accusations(stress: Stress, config: Config, seed: int) -> Accusations:
     return Accusations(**counts)
 
 
-def _wrongly_dead(claim: Claim, sick: frozenset[NodeId]) -> bool:
-    return claim.state is MemberState.DEAD and claim.name not in sick
+def _wrongly_dead(record: MemberRecord, sick: frozenset[NodeId]) -> bool:
+    return record.state is MemberState.DEAD and record.name not in sick
 
 
 def _for_each(names: list[NodeId], act: Callable[[str], None]) -> None:

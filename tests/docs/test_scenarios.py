@@ -48,9 +48,9 @@ def run(page: str, kind: type, *, until_s: int = 0, containing: str = "") -> lis
 
 def test_paused_node_is_declared_dead_and_returns_with_a_higher_incarnation() -> None:
     changes = run("membership", facts.MemberChanged)
-    claims = [each.claim for node, each in changes if node == "n1" and each.claim.name == "n4"]
-    assert [claim.state for claim in claims] == [SUSPECT, DEAD, ALIVE]
-    assert claims[-1].incarnation > claims[0].incarnation
+    records = [each.record for node, each in changes if node == "n1" and each.record.name == "n4"]
+    assert [record.state for record in records] == [SUSPECT, DEAD, ALIVE]
+    assert records[-1].incarnation > records[0].incarnation
 
 
 def test_sixth_node_takes_over_partitions() -> None:

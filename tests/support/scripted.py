@@ -22,7 +22,7 @@ from cluster.protocol.records.versions import EMPTY, Sibling, Versions, scan_pos
 from cluster.sim.disk import Disk
 from cluster.sim.simulator import START
 from cluster.values.members import MemberState, NodeId
-from tests.cluster.protocol.membership.lone_node import EPOCH, claim
+from tests.cluster.protocol.membership.lone_node import EPOCH, member_record
 
 T = TypeVar("T")
 
@@ -74,7 +74,7 @@ class ScriptedNode:
         self.halts: list[str] = []
         self._sends: list[effects.Send] = []
         self._facts: list[object] = []
-        own = claim(self.name)
+        own = member_record(self.name)
         self.disk.open()
         self.core = Node(
             self.name, epoch, own.gossip, own.http_address, self.config, self.disk, Random(1)
@@ -118,7 +118,7 @@ class ScriptedNode:
 
     def receive(self, sender: NodeId, body: Message, **envelope: Any) -> None:
         """Deliver a message. `envelope` has fields of `Packet`."""
-        known = self.members.claims.get(sender) or claim(sender)
+        known = self.members.records.get(sender) or member_record(sender)
         packet = Packet(
             self.config.cluster, sender, known.epoch, 1, 0, False, body, protocol=PROTOCOL
         )
@@ -132,13 +132,15 @@ class ScriptedNode:
         return number
 
     def mark(self, name: NodeId, state: MemberState, **fields: Any) -> None:
-        """Deliver gossip about a member's next incarnation. `fields` has fields of `Claim`."""
-        known = self.members.claims.get(name) or claim(name, incarnation=-1)
+        """Deliver gossip about a member's next incarnation. `fields` has fields of `MemberRecord`."""
+        known = self.members.records.get(name) or member_record(name, incarnation=-1)
         fields.setdefault("incarnation", known.incarnation + 1)
-        self.receive(STRANGER, Gossip(), claims=(replace(known, state=state, **fields),))
+        self.receive(STRANGER, Gossip(), records=(replace(known, state=state, **fields),))
 
     def disconnect(self, name: NodeId, *, refused: bool = False) -> None:
-        self.handle(inputs.LinkClosed(claim(name).gossip, "refused" if refused else "closed"))
+        self.handle(
+            inputs.LinkClosed(member_record(name).gossip, "refused" if refused else "closed")
+        )
 
     def fire(self, *timer: str, late_us: int = 0) -> None:
         """Advance the clock until a timer is due, and fire only that timer."""

@@ -101,7 +101,7 @@ from cluster.facts.observer import (
     WritesAudited,
     WritesCounted,
 )
-from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.members import Address, MemberRecord, MemberState, NodeId
 from cluster.values.observer.certificates import ObservedCertificate
 from cluster.values.observer.evidence import Evidence, Requirement
 from cluster.values.observer.findings import Finding
@@ -133,7 +133,7 @@ from cluster.values.snapshot import DrainRow, HintCount, OperationRates
 from tests.tui.story import SECOND, START, table
 
 N1, N2 = NodeId("n1"), NodeId("n2")
-CLAIM = Claim(N2, 7, 1, MemberState.SUSPECT, Address("h:1"), Address("h:2"), N1)
+CLAIM = MemberRecord(N2, 7, 1, MemberState.SUSPECT, Address("h:1"), Address("h:2"), N1)
 EVERY: list[Payload] = [
     NodeStarted("demo", 1, 2),
     NodeStopped("told to"),

@@ -33,7 +33,7 @@ from cluster.facts.node import (
 from cluster.facts.observer import HttpConnectionLost, ProcessObserved, WorkloadCounted
 from cluster.observe.view.model import LAB, OBSERVER
 from cluster.protocol.store.ring import build_architecture_ring, build_ring
-from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.members import Address, MemberRecord, MemberState, NodeId
 from cluster.values.snapshot import (
     NO_MASTER,
     DurationBuckets,
@@ -84,7 +84,7 @@ class Teller:
         self.epoch: dict[NodeId, int] = dict.fromkeys(self.names, 0)
         self.incarnation: dict[NodeId, int] = dict.fromkeys(self.names, 0)
         self.pid: dict[NodeId, int] = {}
-        self.beliefs: dict[NodeId, dict[NodeId, Claim]] = {}
+        self.beliefs: dict[NodeId, dict[NodeId, MemberRecord]] = {}
         self.since: dict[tuple[NodeId, NodeId], int] = {}
         self.hints: dict[NodeId, dict[NodeId, int]] = {}
         self.oldest: dict[tuple[NodeId, NodeId], int] = {}
@@ -130,10 +130,12 @@ class Teller:
             for f in ordered
         )
 
-    def claim(self, name: NodeId, state: MemberState, accuser: NodeId | str = "") -> Claim:
+    def member_record(
+        self, name: NodeId, state: MemberState, accuser: NodeId | str = ""
+    ) -> MemberRecord:
         """Return a SWIM membership record that assigns `state` to a node's current process."""
         port = 7400 + int(name[1:])
-        return Claim(
+        return MemberRecord(
             name,
             self.epoch[name],
             self.incarnation[name],
@@ -160,7 +162,7 @@ class Teller:
         self.beliefs[name] = {}
         self.hints[name] = {}
         self.filling[name] = 0
-        window = self.claim(name, ALIVE).http_address
+        window = self.member_record(name, ALIVE).http_address
         pid = self.pid[name] = 4100 + int(name[1:]) + (at - START) // SECOND
         self.say(LAB, at, ProcessObserved(name, "starting", pid, Address("")))
         self.say(LAB, at + 120 * MS, ProcessObserved(name, "running", pid, window))
@@ -169,7 +171,7 @@ class Teller:
 
     def snapshot(self, name: NodeId, at: int) -> None:
         """Record an event in which a node reports its full state."""
-        own = self.claim(name, ALIVE)
+        own = self.member_record(name, ALIVE)
         fates = [KnownMember(own, self.epoch[name], 0)]
         fates += [
             KnownMember(c, self.since.get((name, n), at), at) for n, c in self.beliefs[name].items()
@@ -197,23 +199,23 @@ class Teller:
         self,
         node: NodeId,
         at: int,
-        claim: Claim,
+        record: MemberRecord,
         via: UpdateSource = "gossip",
         teller: NodeId | str = "",
     ) -> FactId:
         """Update one node's member list with a new membership state for another node."""
-        old = self.beliefs[node].get(claim.name)
-        self.beliefs[node][claim.name] = claim
-        self.since[node, claim.name] = at
+        old = self.beliefs[node].get(record.name)
+        self.beliefs[node][record.name] = record
+        self.since[node, record.name] = at
         reporter = NodeId(teller) if teller else node
         state = old.state if old is not None else None
-        changed = self.say(node, at, MemberChanged(claim, state, via, reporter))
-        if claim.state is SUSPECT:
-            crashed = claim.name in self.down
+        changed = self.say(node, at, MemberChanged(record, state, via, reporter))
+        if record.state is SUSPECT:
+            crashed = record.name in self.down
             evidence: SuspicionEvidence = "refused" if crashed else "silent"
             wait = DEMO.membership.crash_suspicion_us if crashed else 3_100 * MS
             raised = SuspicionRaised(
-                claim.name, claim.epoch, claim.incarnation, claim.accuser, evidence, at + wait
+                record.name, record.epoch, record.incarnation, record.accuser, evidence, at + wait
             )
             self.say(node, at, raised, (changed,))
         return changed
@@ -226,20 +228,24 @@ class Teller:
                     late = at + (index * 37 + int(other[1:]) * 23) * MS
                     seed = NodeId("n1")
                     reporter = seed if node != seed and other != seed else other
-                    self.believe(node, late, self.claim(other, ALIVE), "pushpull", reporter)
+                    self.believe(node, late, self.member_record(other, ALIVE), "pushpull", reporter)
         for index, node in enumerate(self.names):
             self.say(node, at + (420 + index * 11) * MS, RingChanged(self.ring(node), 38, 0))
 
     def spread(
-        self, at: int, claim: Claim, steps: list[tuple[int, str, str]], via: UpdateSource = "gossip"
+        self,
+        at: int,
+        record: MemberRecord,
+        steps: list[tuple[int, str, str]],
+        via: UpdateSource = "gossip",
     ) -> None:
         """Spread a membership update. Each step is (delay in ms, receiver, sender). An empty sender
         means that the receiver detected the change itself.
         """
-        own: UpdateSource = "probe" if claim.state is SUSPECT else "timer"
+        own: UpdateSource = "probe" if record.state is SUSPECT else "timer"
         for delay, node, teller in steps:
             self.believe(
-                NodeId(node), at + delay * MS, claim, via if teller else own, teller or node
+                NodeId(node), at + delay * MS, record, via if teller else own, teller or node
             )
 
     # --- hints and key counts --------------------------------------------------------------------

@@ -200,7 +200,7 @@ def twins() -> tuple[Fact, ...]:
                 for j, other in enumerate(theirs):
                     at = KILLED + (delay + i * 40 + j * 90) * MS
                     via: UpdateSource = "probe" if state is SUSPECT else "timer"
-                    teller.believe(node, at, teller.claim(other, state, node), via, node)
+                    teller.believe(node, at, teller.member_record(other, state, node), via, node)
     before = dict(teller.rooms)
     for room in sorted(before)[:12]:
         where, _ = before[room]
@@ -224,8 +224,8 @@ def twins() -> tuple[Fact, ...]:
         for node in mine:
             for other in theirs:
                 teller.incarnation[other] = 1
-                claim = teller.claim(other, ALIVE)
-                teller.believe(node, healed + 60 * MS, claim, "pushpull", other)
+                record = teller.member_record(other, ALIVE)
+                teller.believe(node, healed + 60 * MS, record, "pushpull", other)
     teller.beat(KILLED + 6 * SECOND, KILLED + 10 * SECOND)
     return teller.sorted()
 
@@ -242,7 +242,7 @@ def stopped() -> tuple[Fact, ...]:
     teller.deaf[N4] = KILLED
     for delay, state in ((800, SUSPECT), (3_600, DEAD_STATE)):
         steps = [(0, "n2", ""), (48, "n3", "n2"), (71, "n1", "n2"), (122, "n5", "n3")]
-        teller.spread(KILLED + delay * MS, teller.claim(N4, state, "n2"), steps)
+        teller.spread(KILLED + delay * MS, teller.member_record(N4, state, "n2"), steps)
     teller.rehome(N4, KILLED + 3_700 * MS, KILLED + 3_900 * MS)
     teller.beat(KILLED, KILLED + 6 * SECOND)
     return teller.sorted()

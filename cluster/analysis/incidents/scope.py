@@ -76,8 +76,8 @@ def affected_incidents(
         return EVERY_INCIDENT
     at = before.at
     match fact.payload:
-        case MemberChanged(claim=claim):
-            return AffectedIncidents(subjects=frozenset((claim.name, fact.node)), before=at)
+        case MemberChanged(record=record):
+            return AffectedIncidents(subjects=frozenset((record.name, fact.node)), before=at)
         case SuspicionRaised(subject=subject) | SuspicionConfirmed(subject=subject):
             return AffectedIncidents(subjects=frozenset((subject, fact.node)), before=at)
         case ProbeMissed(target=target) | HintStored(target=target) | HintsDelivered(target=target):

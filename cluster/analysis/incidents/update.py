@@ -258,11 +258,11 @@ class IncidentUpdate:
     def _reports_new_disk(self) -> bool:
         """Return whether a peer sees the subject return with a disk that is newer than its failure."""
         old, change = self.incident, self.fact.payload
-        if not isinstance(change, MemberChanged) or not old.is_failure_of(change.claim.name):
+        if not isinstance(change, MemberChanged) or not old.is_failure_of(change.record.name):
             return False
-        if change.claim.is_forcibly_removed:
+        if change.record.is_forcibly_removed:
             return False  # `forget` raises the disk's number, so that the old disk can't return.
-        return not old.returned and 0 < old.epoch < change.claim.directory_epoch
+        return not old.returned and 0 < old.epoch < change.record.directory_epoch
 
     def _returns_as_new_process(self) -> bool:
         old, node = self.incident, self.cluster.node(self.subject)

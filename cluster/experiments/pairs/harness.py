@@ -150,10 +150,10 @@ class SuspicionRecorder:
             case SuspicionRaised(subject):
                 self.accused += 1
                 self._suspects.add((fact.node, subject))
-            case MemberChanged(claim, old):
-                if MemberState.DEAD <= claim.state < MemberState.LEFT:
-                    self._dead_since.setdefault((fact.node, claim.name), fact.at)
-                is_removed = claim.state is MemberState.REMOVED
+            case MemberChanged(record, old):
+                if MemberState.DEAD <= record.state < MemberState.LEFT:
+                    self._dead_since.setdefault((fact.node, record.name), fact.at)
+                is_removed = record.state is MemberState.REMOVED
                 self.ring_changes += is_removed is not (old is MemberState.REMOVED)
             case _:
                 pass

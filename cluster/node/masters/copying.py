@@ -92,7 +92,7 @@ class FullSyncReader:
 
     def request_page(self) -> None:
         self._requested_at = self._out.now
-        if self.holder in self._members.claims:
+        if self.holder in self._members.records:
             body = CopyRequest(self.number, self._term, self.partition, self._after)
             self._members.send(self.holder, body)
 

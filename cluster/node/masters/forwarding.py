@@ -53,11 +53,11 @@ class ForwardedRequests:
 
     def describe_missing_master(self, master: NodeId) -> str:
         """Return why no request is forwarded to this master, or an empty string."""
-        claim = self._members.claims.get(master)
-        if claim is None:
+        record = self._members.records.get(master)
+        if record is None:
             return "no master is known"
-        if claim.state > MemberState.SUSPECT:
-            return f"the master, {master}, is marked as {claim.label}"
+        if record.state > MemberState.SUSPECT:
+            return f"the master, {master}, is marked as {record.label}"
         return ""
 
     def _supported_by(self, master: NodeId, request: DataRequest) -> DataRequest:

@@ -102,8 +102,8 @@ class MasterDisks:
             self._mark(replaced, MasterDiskState.LOST)
 
     def _was_replaced_uncompared(self, disk: MasterDisk) -> bool:
-        claim = self._members.claims.get(disk.name)
-        is_replaced = claim is not None and claim.directory_epoch > disk.directory_epoch
+        record = self._members.records.get(disk.name)
+        is_replaced = record is not None and record.directory_epoch > disk.directory_epoch
         return is_replaced and disk.state is MasterDiskState.UNCOMPARED
 
     def _mark(self, disks: Iterable[MasterDisk], state: MasterDiskState) -> None:
@@ -111,7 +111,7 @@ class MasterDisks:
 
     def _own_disk_id(self) -> DiskId:
         name = self._out.name
-        return name, self._members.claims[name].directory_epoch
+        return name, self._members.records[name].directory_epoch
 
     def _save(self) -> None:
         write = PutMeta(_DISKS_KEY, msgspec.msgpack.encode(self.records))

@@ -139,7 +139,7 @@ class ClaimAttempts:
     def dismiss(self, handoffs: Iterable[ReceivedHandoff]) -> None:
         """Tell the senders of handoffs to stop, without acknowledging their latest changes."""
         for received in handoffs:
-            if received.sender in self._members.claims:
+            if received.sender in self._members.records:
                 room, token = received.handoff.room, received.handoff.token
                 ack = RoomHandoffAck(room, token, NO_TOKEN, is_discarded=True)
                 self._members.send(received.sender, ack)

@@ -83,9 +83,11 @@ class RoomPlacement:
         """Return whether the room process that holds the fencing token `token` might still be
         running. That is possible if its node is reachable and hasn't restarted.
         """
-        claim = self._members.claims.get(NodeId(token.node))
+        member_record = self._members.records.get(NodeId(token.node))
         return (
-            claim is not None and self._members.may_still_run(claim) and claim.epoch == token.epoch
+            member_record is not None
+            and self._members.may_still_run(member_record)
+            and member_record.epoch == token.epoch
         )
 
 

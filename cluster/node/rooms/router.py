@@ -190,7 +190,7 @@ class RoomRouter:
         """
         call.hops += 1
         call.forwarded = False
-        known = target == self._out.name or target in self._members.claims
+        known = target == self._out.name or target in self._members.records
         if known and target != call.sent_to and call.hops < HOPS_MAX:
             call.hint = target
             self._route_call(call_id, call)
@@ -224,8 +224,8 @@ class RoomRouter:
         """
         if call.sent_to == self._out.name or self._homes.is_reachable(call.sent_to):
             return True
-        claim = self._members.claims.get(call.sent_to)
-        is_running = claim is not None and self._members.may_still_run(claim)
+        member_record = self._members.records.get(call.sent_to)
+        is_running = member_record is not None and self._members.may_still_run(member_record)
         return is_running and not _may_resend(call.request)
 
     @property
@@ -299,7 +299,7 @@ class RoomRouter:
         # clients.
         state = self._members.state
         unasked = [n for n in sorted(query.skipped) if state(n) in MAY_RUN_ROOMS]
-        removed = [n for n in sorted(self._members.claims) if state(n) is MemberState.REMOVED]
+        removed = [n for n in sorted(self._members.records) if state(n) is MemberState.REMOVED]
         silent = tuple(sorted(query.pending))
         responders = tuple(sorted(query.responders))
         listing = ClusterRooms(tuple(rows), silent, tuple(unasked), tuple(removed), responders)

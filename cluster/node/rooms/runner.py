@@ -210,7 +210,7 @@ class RoomRunner:
             response = Refusal(504, "unknown", detail)
         if caller.node == NOBODY:
             self.on_local(caller.number, response)
-        elif caller.number and caller.node in self._members.claims:
+        elif caller.number and caller.node in self._members.records:
             self._members.send(caller.node, RoomAnswer(caller.number, response))
 
     def _reply(self, process: RoomProcess, waiters: list[WaitingReply]) -> None:
@@ -294,7 +294,7 @@ class RoomRunner:
         nodes have been merged and persisted by now.
         """
         for sender, token, duplicate in process.handoffs:
-            if sender in self._members.claims:
+            if sender in self._members.records:
                 ack = RoomHandoffAck(process.name, token, process.token, merged_duplicate=duplicate)
                 self._members.send(sender, ack)
         process.handoffs.clear()

@@ -541,7 +541,7 @@ class RoomService:
                 if must_verify and process.verification == "none":
                     process.verification = "due"
         self._dead_peers = {
-            name for name in self._members.claims if not self.homes.is_reachable(name)
+            name for name in self._members.records if not self.homes.is_reachable(name)
         }
 
     def on_node_pause_detected(self) -> None:

@@ -296,7 +296,7 @@ class Pipelines:
         if inlet is None or not self._members.is_alive_or_suspect(upstream):
             return
         self._links += 1
-        inlet.start_new_link(self._out.numbers + self._links, self._members.claims[upstream].epoch)
+        inlet.start_new_link(self._out.numbers + self._links, self._members.records[upstream].epoch)
         inlet.requested = stage.demand_to_send()
         self._send_demand(stage)
 
@@ -350,8 +350,8 @@ class Pipelines:
         for stage in self.stages.values():
             inlet, outlet = stage.inlet, stage.outlet
             if inlet is not None and is_live(stage.neighbour_node(-1)):
-                claim = self._members.claims[stage.neighbour_node(-1)]
-                if inlet.broken or inlet.epoch != claim.epoch or inlet.is_stalled():
+                record = self._members.records[stage.neighbour_node(-1)]
+                if inlet.broken or inlet.epoch != record.epoch or inlet.is_stalled():
                     self._open_upstream_link(stage)
                 else:
                     self._send_demand(stage)

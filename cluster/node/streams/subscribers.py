@@ -245,7 +245,7 @@ class Subscribers:
                 body = SubscriberMessage(topic, subscriber, payload)
                 if node == out.name:
                     self.on_direct_message(body, node, out.epoch)
-                elif node in self._members.claims:
+                elif node in self._members.records:
                     self._members.send(node, body)
         return None
 

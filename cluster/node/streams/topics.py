@@ -533,7 +533,7 @@ class Topics:
         touched: dict[NodeId, None] = {}
         for item in items:
             for link in self.broadcast_neighbours(item.topic):
-                if link in (sender, item.origin) or link not in self._members.claims:
+                if link in (sender, item.origin) or link not in self._members.records:
                     continue
                 queue = self._queues.setdefault(link, [])
                 if len(queue) < self._config.queue_max:

@@ -43,10 +43,10 @@ def _started_with_keys(snapshot: SnapshotTaken) -> bool:
 
 
 def _own_disk(snapshot: SnapshotTaken) -> tuple[int, int]:
-    """Return the node's `Claim.disk` and `Claim.directory_epoch`."""
+    """Return the node's `MemberRecord.disk` and `MemberRecord.directory_epoch`."""
     for member in snapshot.members:
-        if member.claim.name == snapshot.name:
-            return member.claim.disk, member.claim.directory_epoch
+        if member.record.name == snapshot.name:
+            return member.record.disk, member.record.directory_epoch
     return 0, 0
 
 

@@ -53,7 +53,7 @@ def classify_event(fact: Fact, reporter: NodeView | None) -> EventKindAndNode:
         case MemberChanged():
             kind = _membership_event_kind(payload, reporter)
             decided = fact.basis == "reported" and not informant(fact.node, payload.reporter)
-            return EventKindAndNode(kind, payload.claim.name, decided=decided)
+            return EventKindAndNode(kind, payload.record.name, decided=decided)
         case HttpConnectionProbed() if payload.why == REQUIRES_TLS:
             return EventKindAndNode("window.tls", payload.subject)
         case SuspicionRaised() | SuspicionConfirmed() | HttpConnectionProbed():
@@ -92,8 +92,8 @@ def _classify_fault(payload: FaultInjected | FaultHealed, scope: str) -> EventKi
 
 
 def _membership_event_kind(payload: MemberChanged, reporter: NodeView | None) -> str:
-    claim = payload.claim
-    if claim.state is MemberState.ALIVE:
-        old = reporter.beliefs.get(claim.name) if reporter is not None else None
-        return "met" if old is None else "rejoined" if claim.epoch > old.epoch else "alive"
-    return "forgotten" if claim.is_forcibly_removed else claim.label
+    record = payload.record
+    if record.state is MemberState.ALIVE:
+        old = reporter.beliefs.get(record.name) if reporter is not None else None
+        return "met" if old is None else "rejoined" if record.epoch > old.epoch else "alive"
+    return "forgotten" if record.is_forcibly_removed else record.label

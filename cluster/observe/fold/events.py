@@ -141,8 +141,8 @@ def _evicted_node(fact: Fact) -> NodeId:
     payload = fact.payload
     if not isinstance(payload, MemberChanged) or fact.basis != "reported":
         return NodeId("")
-    is_evicted = payload.claim.state in (MemberState.DEAD, MemberState.REMOVED)
-    return payload.claim.name if is_evicted else NodeId("")
+    is_evicted = payload.record.state in (MemberState.DEAD, MemberState.REMOVED)
+    return payload.record.name if is_evicted else NodeId("")
 
 
 def _line_sort_key(line: EventLine) -> tuple[int, tuple[tuple[int, int, str], ...], str]:

@@ -134,37 +134,37 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
     departed, stopped_epoch = False, None
     ringless = not payload.ring.partitions or payload.ring.is_single_shard
     for member in payload.members:
-        claim = member.claim
-        if claim.name == node.name:
-            departed = claim.state is MemberState.LEFT
-            stopped_epoch = fact.epoch if claim.has_stopped else None
+        record = member.record
+        if record.name == node.name:
+            departed = record.state is MemberState.LEFT
+            stopped_epoch = fact.epoch if record.has_stopped else None
             continue
-        if claim.is_forcibly_removed:
-            forgotten_peers[claim.name] = claim.epoch
+        if record.is_forcibly_removed:
+            forgotten_peers[record.name] = record.epoch
             continue
-        heard[claim.name] = member.last_contact
-        old = node.beliefs.get(claim.name)
-        if old is not None and (old.state, old.epoch) == (claim.state, claim.epoch):
-            beliefs[claim.name] = replace(
+        heard[record.name] = member.last_contact
+        old = node.beliefs.get(record.name)
+        if old is not None and (old.state, old.epoch) == (record.state, record.epoch):
+            beliefs[record.name] = replace(
                 old,
-                incarnation=claim.incarnation,
-                is_draining=claim.draining,
-                is_drain_complete=claim.is_drain_complete,
-                might_have_unique_writes=claim.might_have_unique_writes,
+                incarnation=record.incarnation,
+                is_draining=record.draining,
+                is_drain_complete=record.is_drain_complete,
+                might_have_unique_writes=record.might_have_unique_writes,
             )
             continue
         since = member.since or fact.at
-        beliefs[claim.name] = Belief(
-            state=claim.state,
-            epoch=claim.epoch,
-            incarnation=claim.incarnation,
+        beliefs[record.name] = Belief(
+            state=record.state,
+            epoch=record.epoch,
+            incarnation=record.incarnation,
             since=since,
-            accuser=claim.accuser,
+            accuser=record.accuser,
             via="boot",
             learned_from=NodeId(""),
-            is_draining=claim.draining,
-            is_drain_complete=claim.is_drain_complete,
-            might_have_unique_writes=claim.might_have_unique_writes,
+            is_draining=record.draining,
+            is_drain_complete=record.is_drain_complete,
+            might_have_unique_writes=record.might_have_unique_writes,
         )
     return replace(
         _with_reported_state(node, fact, payload),
@@ -255,31 +255,31 @@ def apply_metrics_report(node: NodeView, fact: Fact, payload: PulseReported) -> 
 
 
 def apply_member_change(node: NodeView, fact: Fact, payload: MemberChanged) -> NodeView:
-    claim = payload.claim
-    if claim.name == node.name:
-        return replace(node, departed=claim.state is MemberState.LEFT)
-    if claim.is_forcibly_removed:
-        beliefs = {name: belief for name, belief in node.beliefs.items() if name != claim.name}
-        forgotten_peers = {**node.forgotten_peers, claim.name: claim.epoch}
+    record = payload.record
+    if record.name == node.name:
+        return replace(node, departed=record.state is MemberState.LEFT)
+    if record.is_forcibly_removed:
+        beliefs = {name: belief for name, belief in node.beliefs.items() if name != record.name}
+        forgotten_peers = {**node.forgotten_peers, record.name: record.epoch}
         return replace(node, beliefs=beliefs, forgotten_peers=forgotten_peers)
-    old = node.beliefs.get(claim.name, NEW_BELIEF)
-    same = (old.state, old.epoch) == (claim.state, claim.epoch)
-    same_suspicion = same and old.incarnation == claim.incarnation
+    old = node.beliefs.get(record.name, NEW_BELIEF)
+    same = (old.state, old.epoch) == (record.state, record.epoch)
+    same_suspicion = same and old.incarnation == record.incarnation
     new = Belief(
-        state=claim.state,
-        epoch=claim.epoch,
-        incarnation=claim.incarnation,
+        state=record.state,
+        epoch=record.epoch,
+        incarnation=record.incarnation,
         since=old.since if same else fact.at,
-        accuser=claim.accuser,
+        accuser=record.accuser,
         via=payload.via,
         learned_from=payload.reporter,
         deadline=old.deadline if same_suspicion else 0,
         confirmations=old.confirmations if same_suspicion else 0,
-        is_draining=claim.draining,
-        is_drain_complete=claim.is_drain_complete,
-        might_have_unique_writes=claim.might_have_unique_writes,
+        is_draining=record.draining,
+        is_drain_complete=record.is_drain_complete,
+        might_have_unique_writes=record.might_have_unique_writes,
     )
-    return replace(node, beliefs={**node.beliefs, claim.name: new})
+    return replace(node, beliefs={**node.beliefs, record.name: new})
 
 
 def apply_suspicion_raised(node: NodeView, fact: Fact, payload: SuspicionRaised) -> NodeView:

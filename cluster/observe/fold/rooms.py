@@ -47,7 +47,7 @@ from cluster.observe.view.rooms import (
     RoomView,
 )
 from cluster.protocol.store.ring import key_hash
-from cluster.values.members import NOBODY, Claim, MemberState, NodeId
+from cluster.values.members import NOBODY, MemberRecord, MemberState, NodeId
 from cluster.values.rooms import room_key
 
 _NodeViews = Mapping[NodeId, NodeView]
@@ -318,7 +318,7 @@ class RoomsViewBuilder:
     # --- Node failures ---------------------------------------------------------------------------
 
     def on_member_changed(
-        self, fact: Fact, member: Claim, nodes: _NodeViews, silent_since_us: int
+        self, fact: Fact, member: MemberRecord, nodes: _NodeViews, silent_since_us: int
     ) -> None:
         """Update the rooms after a membership change.
 
@@ -481,7 +481,7 @@ class RoomRecoveryTracker:
         """
         for index, recovery in enumerate(self._known):
             if recovery.basis in ("killed", "gone"):
-                continue  # The process has exited, so the claim is outdated gossip.
+                continue  # The process has exited, so the record is outdated gossip.
             if recovery.node == node and recovery.epoch == epoch and not recovery.ended:
                 self._replace_recovery(index, replace(recovery, ended=now))
 

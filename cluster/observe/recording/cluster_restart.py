@@ -32,7 +32,7 @@ from cluster.facts.node import MemberChanged, NodeStarted, PulseReported, Snapsh
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.recording.failed_requests import JOINING_US
 from cluster.util.grammar import with_verb
-from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.members import MemberRecord, MemberState, NodeId
 
 LOST_HISTORY: Final = (
     "The earlier history is lost, so the nodes don't know when or why they stopped."
@@ -68,7 +68,7 @@ class _Process(Struct):
     snapshot: SnapshotTaken
     uptime_us: int
     remembers_start: bool = False
-    saved_members: list[Claim] = []
+    saved_members: list[MemberRecord] = []
     """The members that the process found on its disk."""
     has_met_other_process: bool = False
     """Whether the process has had contact with one that has ended or wasn't read."""
@@ -77,9 +77,9 @@ class _Process(Struct):
 
     @property
     def has_used_disk(self) -> bool:
-        claims = (member.claim for member in self.snapshot.members)
-        own = (claim for claim in claims if claim.name == self.snapshot.name)
-        return bool(self.saved_members) or any(0 < claim.disk < claim.epoch for claim in own)
+        records = (member.record for member in self.snapshot.members)
+        own = (record for record in records if record.name == self.snapshot.name)
+        return bool(self.saved_members) or any(0 < record.disk < record.epoch for record in own)
 
 
 def find_cluster_restart(facts: Sequence[Fact]) -> ClusterRestart | None:
@@ -98,14 +98,16 @@ def find_cluster_restart(facts: Sequence[Fact]) -> ClusterRestart | None:
         return None
     restarted = {name for name, each in processes.items() if each.has_used_disk}
     for process in processes.values():  # A member with a new disk has restarted too.
-        restarted.update(claim.name for claim in process.saved_members if claim.name in processes)
+        restarted.update(
+            record.name for record in process.saved_members if record.name in processes
+        )
     if max(processes, key=lambda name: processes[name].uptime_us) not in restarted:
         return None
     for one, other in combinations(restarted, 2):
         if other not in processes[one].found_at_once and one not in processes[other].found_at_once:
             return None
-    current = [member.claim for each in processes.values() for member in each.snapshot.members]
-    saved = [claim for each in processes.values() for claim in each.saved_members]
+    current = [member.record for each in processes.values() for member in each.snapshot.members]
+    saved = [record for each in processes.values() for record in each.saved_members]
     if len(_member_names(current) - processes.keys()) >= len(restarted):
         return None
     absent = sorted_nodes(_member_names([*saved, *current]) - processes.keys())
@@ -116,8 +118,8 @@ def find_cluster_restart(facts: Sequence[Fact]) -> ClusterRestart | None:
     return ClusterRestart(nodes, f"{subject} restarted", min(starts), max(starts), absent)
 
 
-def _member_names(claims: Sequence[Claim]) -> set[NodeId]:
-    return {claim.name for claim in claims if claim.state is not MemberState.LEFT}
+def _member_names(records: Sequence[MemberRecord]) -> set[NodeId]:
+    return {record.name for record in records if record.state is not MemberState.LEFT}
 
 
 def _read_process(facts: Sequence[Fact], epochs: Mapping[NodeId, int]) -> _Process:
@@ -125,7 +127,7 @@ def _read_process(facts: Sequence[Fact], epochs: Mapping[NodeId, int]) -> _Proce
     snapshots = [(f.payload, f.at) for f in facts if isinstance(f.payload, SnapshotTaken)]
     snapshot, taken_at = snapshots[-1]
     process = _Process(snapshot, uptime_us=taken_at - snapshot.started_at)
-    contacts = {member.claim.name for member in snapshot.members if member.last_contact}
+    contacts = {member.record.name for member in snapshot.members if member.last_contact}
     process.has_met_other_process = not contacts <= epochs.keys()
     found = {snapshot.name}  # A node that has taken over a peer's address greets itself.
     for fact in facts:
@@ -135,10 +137,10 @@ def _read_process(facts: Sequence[Fact], epochs: Mapping[NodeId, int]) -> _Proce
         elif isinstance(payload, PulseReported):
             process.has_met_other_process |= not found.issuperset(payload.last_contact)
         elif isinstance(payload, MemberChanged) and payload.via == "boot":
-            process.saved_members.append(payload.claim)
+            process.saved_members.append(payload.record)
         elif isinstance(payload, MemberChanged):
-            name = payload.claim.name
-            if payload.claim.epoch == epochs.get(name):
+            name = payload.record.name
+            if payload.record.epoch == epochs.get(name):
                 found.add(name)
                 if fact.at <= snapshot.started_at + JOINING_US:
                     process.found_at_once.add(name)

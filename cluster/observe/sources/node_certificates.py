@@ -17,7 +17,7 @@ from cluster.client.network.connection_log import ConnectionLog, log_connections
 from cluster.client.network.routing import current_route
 from cluster.client.network.tls_errors import classify_tls_error, tls_error_detail
 from cluster.facts.observer import CertificatesObserved
-from cluster.values.members import Address, Claim, NodeId
+from cluster.values.members import Address, MemberRecord, NodeId
 from cluster.values.observer.certificates import ObservedCertificate, TlsFailure
 
 INTERVAL_S: Final = 5.0
@@ -26,7 +26,7 @@ PAUSE_MIN_S: Final = 0.25
 """Minimum number of seconds between two rounds of handshakes."""
 
 
-def observed_certificate(member: Claim, log: ConnectionLog) -> ObservedCertificate | None:
+def observed_certificate(member: MemberRecord, log: ConnectionLog) -> ObservedCertificate | None:
     """Return what the log of one request shows, or None if no handshake with the member began."""
     if not log.server_name:
         return None
@@ -56,7 +56,7 @@ def _classify_handshake(log: ConnectionLog) -> TlsFailure:
 class WatchedNode(NamedTuple):
     """A member whose certificate a dashboard checks."""
 
-    member: Claim
+    member: MemberRecord
     advertised: Address | None
     """The member's own address, unless it is of no use from here."""
     connected: Address | None
@@ -116,7 +116,7 @@ class CertificateWatcher:
         return result
 
     async def _handshake(
-        self, member: Claim, address: Address | None
+        self, member: MemberRecord, address: Address | None
     ) -> ObservedCertificate | None:
         if address is None:
             return None

@@ -49,7 +49,7 @@ from cluster.values.members import (
     NOBODY,
     UNKNOWN_ADDRESS,
     Address,
-    Claim,
+    MemberRecord,
     MemberState,
     NodeId,
 )
@@ -285,13 +285,13 @@ class PollDiffer:
             old = previous.opinions.get(subject)
             if old != opinion or self._has_unreported_restart(observer, subject, opinion):
                 self._update_incarnation(observer, subject, opinion, old)
-                claim = self._member_record(observer, subject, opinion)
-                yield MemberChanged(claim, old.state if old else None, "gossip", NOBODY)
+                record = self._member_record(observer, subject, opinion)
+                yield MemberChanged(record, old.state if old else None, "gossip", NOBODY)
         for subject, old in previous.opinions.items():
             if subject not in current.opinions and old.state is not MemberState.REMOVED:
                 forgotten = PolledState(MemberState.REMOVED, old.address)
-                claim = self._member_record(observer, subject, forgotten)
-                yield MemberChanged(claim, old.state, "gossip", NOBODY)
+                record = self._member_record(observer, subject, forgotten)
+                yield MemberChanged(record, old.state, "gossip", NOBODY)
         for subject, count in current.confirmations.items():
             if count > previous.confirmations.get(subject, 0) and _is_suspected_by(
                 current, subject
@@ -311,8 +311,8 @@ class PollDiffer:
             del self._suspected[observer, subject]
             opinion = node.opinions.get(subject)
             if opinion is not None and opinion.state is MemberState.ALIVE:
-                claim = self._member_record(node.name, subject, opinion)
-                change = MemberChanged(claim, MemberState.SUSPECT, "gossip", NOBODY)
+                record = self._member_record(node.name, subject, opinion)
+                change = MemberChanged(record, MemberState.SUSPECT, "gossip", NOBODY)
                 yield self._make_fact(node.name, poll.at, change, "inferred")
 
     def _metrics_fact(self, poll: Poll, node: PolledNode, interval_us: int) -> Fact:
@@ -376,7 +376,7 @@ class PollDiffer:
         reported_epoch = self._reported_epochs.get((observer, subject), 1)
         return state.state is MemberState.ALIVE and reported_epoch < self._epochs.get(subject, 1)
 
-    def _member_record(self, observer: NodeId, subject: NodeId, state: PolledState) -> Claim:
+    def _member_record(self, observer: NodeId, subject: NodeId, state: PolledState) -> MemberRecord:
         incarnation = self._incarnations.get(subject, 0)
         if state.state in GONE:
             incarnation = self._failed_incarnations.get((observer, subject), incarnation)
@@ -388,8 +388,8 @@ class PollDiffer:
         row = self._rows.get(subject)
         http_address = _address_or_unknown(row.polled_address if row is not None else "")
         address = _address_or_unknown(state.address)
-        claim = Claim(subject, epoch, incarnation, state.state, address, http_address)
-        return replace(claim, draining=True) if state.is_former_name else claim
+        record = MemberRecord(subject, epoch, incarnation, state.state, address, http_address)
+        return replace(record, draining=True) if state.is_former_name else record
 
     def _make_fact(
         self, node: NodeId, time_us: int, payload: Payload, basis: Basis = "polled"

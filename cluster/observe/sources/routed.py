@@ -40,7 +40,7 @@ from cluster.observe.tunnels.kubernetes import KubernetesTunnel
 from cluster.observe.tunnels.pods import replace_url_hosts_with_pods
 from cluster.observe.tunnels.tunnel import Tunnel
 from cluster.runtime import clock
-from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.members import MemberRecord, MemberState, NodeId
 from cluster.values.observer.evidence import Evidence
 from cluster.values.observer.findings import BOOTING, OUT_OF_REACH, Finding
 from cluster.values.observer.observed import SkippedCheck
@@ -252,7 +252,7 @@ def _route_suggestion(
 
 def check_route_to_members(
     tunnel: Tunnel | None,
-    members: Collection[Claim],
+    members: Collection[MemberRecord],
     reachable: Collection[NodeId],
     read_directly: Collection[str] = (),
 ) -> tuple[Finding, ...]:
@@ -273,13 +273,13 @@ def check_route_to_members(
     return (*non_member_pod_findings(strays), *notices, *doubts)
 
 
-def locate_members(tunnel: Tunnel | None, members: Collection[Claim]) -> Evidence | None:
+def locate_members(tunnel: Tunnel | None, members: Collection[MemberRecord]) -> Evidence | None:
     """Return the pods and Kubernetes nodes of a masterless cluster, if the route knows them."""
     if not isinstance(tunnel, KubernetesTunnel):
         return None
     return Evidence((), locations=pod_locations(_member_pods(tunnel, members)))
 
 
-def _member_pods(tunnel: KubernetesTunnel, members: Collection[Claim]) -> MemberPods:
+def _member_pods(tunnel: KubernetesTunnel, members: Collection[MemberRecord]) -> MemberPods:
     present = (member for member in members if member.state is not MemberState.LEFT)
     return {m.name: pod for m in present if (pod := pod_of(tunnel, (m.gossip, m.http_address)))}

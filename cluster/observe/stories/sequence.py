@@ -79,7 +79,7 @@ from cluster.util.memo import IdentityCache
 from cluster.util.quantities import LATENCY_MIN_US, latency
 from cluster.values.faults import Fault
 from cluster.values.key_names import is_about_key, key_label
-from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.members import MemberRecord, MemberState, NodeId
 
 FAMILY_ROLES: Final = {"probe": "gossip", "gossip": "gossip", "data": "accent", "repair": "muted"}
 
@@ -576,20 +576,24 @@ def _failure_detection_rows(trace: CausalTrace, is_external: bool) -> Iterator[S
     """
     arrows = {arrow.sent: arrow for arrow in trace.arrows}
     changes: dict[MemberState, list[Fact]] = {}
-    news: dict[FactId | None, Claim] = {}  # By the arrival of the message that carried the gossip.
+    news: dict[
+        FactId | None, MemberRecord
+    ] = {}  # By the arrival of the message that carried the gossip.
     missed = [step for step in trace.steps if isinstance(step.fact.payload, ProbeMissed)]
     repeated: set[FactId] = {cause for step in missed[1:] for cause in step.causes}
     for step in trace.steps:
         if isinstance(step.fact.payload, MemberChanged):
-            changes.setdefault(step.fact.payload.claim.state, []).append(step.fact)
-            news |= dict.fromkeys(step.causes, step.fact.payload.claim)
+            changes.setdefault(step.fact.payload.record.state, []).append(step.fact)
+            news |= dict.fromkeys(step.causes, step.fact.payload.record)
     for step in trace.steps:
         fact = step.fact
         match fact.payload:
             case MessageSent() if fact.id not in repeated:
                 row = _message_row(fact, arrows[fact.id])
-                if claim := news.get(arrows[fact.id].received):
-                    row = replace(row, labels=(f"gossip: {claim.name} is {claim.label}", "gossip"))
+                if record := news.get(arrows[fact.id].received):
+                    row = replace(
+                        row, labels=(f"gossip: {record.name} is {record.label}", "gossip")
+                    )
                 yield row
             case ProbeMissed(target=target, waited_us=waited) if step is missed[0]:
                 text = (
@@ -598,20 +602,20 @@ def _failure_detection_rows(trace: CausalTrace, is_external: bool) -> Iterator[S
                 )
                 labels = (f"no reply in {latency(waited)}", "no reply")
                 yield dim_note_row(fact, labels, "Missed probe", *text)
-            case MemberChanged(claim=claim) if fact is changes[claim.state][0]:
-                row = _first_state_change_row(fact, claim.name, claim.state)
-                yield _with_polling_note(row, [fact], claim) if is_external else row
-            case MemberChanged(claim=claim) if fact is changes[claim.state][-1]:
-                row = _last_state_change_row(changes[claim.state], claim.name, claim.state)
+            case MemberChanged(record=record) if fact is changes[record.state][0]:
+                row = _first_state_change_row(fact, record.name, record.state)
+                yield _with_polling_note(row, [fact], record) if is_external else row
+            case MemberChanged(record=record) if fact is changes[record.state][-1]:
+                row = _last_state_change_row(changes[record.state], record.name, record.state)
                 if is_external:
                     row = replace(row, labels=row.labels[1:])
-                    row = _with_polling_note(row, changes[claim.state], claim)
+                    row = _with_polling_note(row, changes[record.state], record)
                 yield row
             case _:
                 pass
 
 
-def _with_polling_note(row: SequenceRow, changes: list[Fact], member: Claim) -> SequenceRow:
+def _with_polling_note(row: SequenceRow, changes: list[Fact], member: MemberRecord) -> SequenceRow:
     """Return a diagram row with a note that its membership change was found by polling.
 
     An external system doesn't report how or exactly when such a change happened.

@@ -227,7 +227,7 @@ def build_trace(index: TraceIndex, root: Fact, now: int) -> CausalTrace:
         causes = tuple(c.id for c in index.causes(fact) if c.id in names)
         payload, inferred = fact.payload, False
         if isinstance(payload, MemberChanged):
-            learned[fact.node, payload.claim.name, payload.claim.state] = fact
+            learned[fact.node, payload.record.name, payload.record.state] = fact
         elif isinstance(payload, MessageSent):
             arrival = _find_message_arrival(index, fact)
             received = arrival.id if arrival is not None and arrival.id in names else None
@@ -305,8 +305,8 @@ def _failure_detection_facts(index: TraceIndex, subject: NodeId, root: Fact) -> 
     first: dict[tuple[NodeId, str], Fact] = {}
     for fact in reports:
         match fact.payload:
-            case MemberChanged(claim=claim):
-                first.setdefault((fact.node, claim.state.label), fact)
+            case MemberChanged(record=record):
+                first.setdefault((fact.node, record.state.label), fact)
             case ProbeMissed():
                 first.setdefault((fact.node, "missed"), fact)
             case SuspicionRaised(accuser=accuser) if accuser == fact.node:
@@ -481,5 +481,5 @@ def failure_reason(result: OperationFinished) -> str:
 def reported_member_states(trace: CausalTrace) -> set[MemberState]:
     """Return the states that peers reported for the suspected node during a failure detection."""
     payloads = (step.fact.payload for step in trace.steps)
-    claims = (payload.claim for payload in payloads if isinstance(payload, MemberChanged))
-    return {claim.state for claim in claims if claim.name == trace.about}
+    records = (payload.record for payload in payloads if isinstance(payload, MemberChanged))
+    return {record.state for record in records if record.name == trace.about}

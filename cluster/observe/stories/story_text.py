@@ -100,8 +100,8 @@ def _membership_label(fact: Fact, omit_name_of: NodeId | None) -> str:
             return f"{accuser} confirms" if accuser else counted(count, "confirmation")
         case SuspicionRefuted():
             return "refutes"
-        case MemberChanged(claim=claim):
-            return claim.label if claim.name == omit_name_of else f"{claim.name} {claim.label}"
+        case MemberChanged(record=record):
+            return record.label if record.name == omit_name_of else f"{record.name} {record.label}"
         case _:
             return ""
 
@@ -125,9 +125,9 @@ def describe_step(step: TraceStep, story: CausalTrace) -> str:
         case ProbeMissed(target=target, waited_us=waited, asked=asked):
             others = f" and asks {joined(asked)} to probe it" if asked else ""
             return f"{fact.node} gets no reply from {target} in {latency(waited)}{others}"
-        case MemberChanged(claim=claim, reporter=reporter):
+        case MemberChanged(record=record, reporter=reporter):
             source = f", as reported by {reporter}" if reporter not in (fact.node, "") else ""
-            return f"{fact.node} marks {claim.name} as {claim.label}{source}"
+            return f"{fact.node} marks {record.name} as {record.label}{source}"
         case SuspicionRaised(subject=subject, accuser=accuser, evidence=evidence):
             reason = "refused a connection" if evidence == "refused" else "is silent"
             return f"{fact.node} suspects {subject}, which {reason} (reported by {accuser})"
@@ -246,8 +246,8 @@ def _summarize_failure_detection(trace: CausalTrace) -> tuple[Tone, list[str]]:
     observers: dict[MemberState, dict[NodeId, int]] = {}
     for step in trace.steps:
         payload = step.fact.payload
-        if isinstance(payload, MemberChanged) and payload.claim.name == about:
-            observers.setdefault(payload.claim.state, {}).setdefault(step.fact.node, step.fact.at)
+        if isinstance(payload, MemberChanged) and payload.record.name == about:
+            observers.setdefault(payload.record.state, {}).setdefault(step.fact.node, step.fact.at)
     missed = next((s.fact for s in trace.steps if isinstance(s.fact.payload, ProbeMissed)), None)
     parts = [f"{missed.node} sent {about} a ping, and got no reply."] if missed is not None else []
     tone: Tone = "bad" if MemberState.DEAD in observers else "warn"

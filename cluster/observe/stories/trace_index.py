@@ -110,8 +110,8 @@ def suspected_member(payload: Payload) -> NodeId | None:
             return target
         case SuspicionRaised(subject=subject) | SuspicionConfirmed(subject=subject):
             return subject
-        case MemberChanged(claim=claim):
-            return claim.name if claim.state in (MemberState.SUSPECT, MemberState.DEAD) else None
+        case MemberChanged(record=record):
+            return record.name if record.state in (MemberState.SUSPECT, MemberState.DEAD) else None
         case _:
             return None
 

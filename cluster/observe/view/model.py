@@ -226,7 +226,7 @@ class Belief(Struct, frozen=True, gc=False):
     """Whether the member has given up its partitions on purpose."""
     is_drain_complete: bool = False
     might_have_unique_writes: bool = True
-    """The value of `Claim.might_have_unique_writes`."""
+    """The value of `MemberRecord.might_have_unique_writes`."""
 
     def shows_stop_of(self, member: NodeId) -> bool:
         """Return whether this record of `member` is the announcement of its stop."""

@@ -3,23 +3,23 @@
 Theory of operation
 -------------------
 
-No node has the authoritative member list. Each node keeps the newest *claim* that it has received
-about each member (`member_table`). A claim gives the member's state, the boot epoch of its process
-and its incarnation number. Claims about one member are totally ordered, so nodes that have received
-the same claims have the same list, in whatever order the claims arrived.
+No node has the authoritative member list. Each node keeps the newest *member record* that it has received
+about each member (`member_table`). A record gives the member's state, the boot epoch of its process
+and its incarnation number. Records about one member are totally ordered, so nodes that have received
+the same records have the same list, in whatever order the records arrived.
 
     alive --(a probe fails)--> suspect --(timeout)--> dead --(timeout)--> removed
 
-Four mechanisms create and spread the claims:
+Four mechanisms create and spread the records:
 
 1. Detection (`probe`). In each interval, a node pings one member. If the ping times out, the node
    asks other members to ping the target, because only one link might be broken. If those pings fail
    too, the node claims that the target is suspect.
 2. Suspicion (`suspicion`, `membership`). Silence doesn't prove a crash, so a suspect has time to
-   refute the claim with a higher incarnation. Only the suspect may raise that number. Confirmations
+   refute the record with a higher incarnation. Only the suspect may raise that number. Confirmations
    from other members shorten the time, and a node that is slow itself probes less often.
-3. Gossip (`gossip_queue`). A node attaches each new claim to a limited number of outgoing packets,
-   and every recipient for which the claim is new does the same.
+3. Gossip (`gossip_queue`). A node attaches each new record to a limited number of outgoing packets,
+   and every recipient for which the record is new does the same.
 4. Push/pull (`join`). Gossip can miss a node, so pairs of nodes also exchange their whole lists.
    The same exchange admits a new node, and reunites the sides of a healed network split.
 

@@ -7,7 +7,7 @@ ring, so the ring alone can't show that its data is missing.
 from __future__ import annotations
 
 from cluster.protocol.membership.membership import Membership
-from cluster.values.members import LEFT, Claim, NodeId
+from cluster.values.members import LEFT, MemberRecord, NodeId
 
 
 def absent_holders(members: Membership) -> list[NodeId]:
@@ -18,7 +18,7 @@ def absent_holders(members: Membership) -> list[NodeId]:
     """
     absent: list[NodeId] = []
     for name in members.roster.possible_holders():
-        is_verified = name in members.last_heard or members.claims[name].on_ring
+        is_verified = name in members.last_heard or members.records[name].on_ring
         if not (members.is_alive(name) and is_verified):
             absent.append(name)
     return absent
@@ -29,14 +29,14 @@ def stopped_keepers(members: Membership) -> list[NodeId]:
     drain or left under an earlier release. The ring shows all other absences.
     """
     absent = absent_holders(members)
-    return [name for name in absent if _is_off_ring_with_data(members.claims[name])]
+    return [name for name in absent if _is_off_ring_with_data(members.records[name])]
 
 
-def off_ring_keepers(members: Membership) -> list[Claim]:
+def off_ring_keepers(members: Membership) -> list[MemberRecord]:
     """Return the members that are off the ring with their data, whether or not they are running."""
-    claims = (members.claims[name] for name in members.roster.possible_holders())
-    return [claim for claim in claims if _is_off_ring_with_data(claim)]
+    records = (members.records[name] for name in members.roster.possible_holders())
+    return [record for record in records if _is_off_ring_with_data(record)]
 
 
-def _is_off_ring_with_data(claim: Claim) -> bool:
-    return claim.state is LEFT or (claim.draining and not claim.is_drain_complete)
+def _is_off_ring_with_data(record: MemberRecord) -> bool:
+    return record.state is LEFT or (record.draining and not record.is_drain_complete)

@@ -62,8 +62,8 @@ class Admission:
 
     def on_push_pull(self, view: PushPull, sender: NodeId) -> None:
         """Count a peer whose member list has been merged."""
-        claim = self._members.claims.get(sender)
-        if claim is None:
+        record = self._members.records.get(sender)
+        if record is None:
             return
         self._has_peer_with_data |= view.has_data
         if not self._members.is_waiting:
@@ -122,7 +122,7 @@ class Admission:
 
     def _describe_member(self, name: NodeId) -> str:
         address = self._members.address(name)
-        if address == self._members.own_claim.gossip:
+        if address == self._members.own_record.gossip:
             return f"{name} (at a new address, because {self._out.name} now uses its old one)"
         return f"{name} at {address}"
 

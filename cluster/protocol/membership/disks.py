@@ -1,6 +1,6 @@
 """Detection of members whose data directory was replaced or restored from a backup.
 
-`ReplacedDisks` tracks members that returned with a new disk. `Claim.disk` records when a member's
+`ReplacedDisks` tracks members that returned with a new disk. `MemberRecord.disk` records when a member's
 disk was first used. One new disk is harmless, because the other owners refill it and the old disk
 is then outdated. If W members lose their disks at once, some writes may have no remaining copy, and
 a refilled node reports that its data may be incomplete (`PushPull.whole`). The old disks may only
@@ -43,7 +43,7 @@ from cluster.protocol.effects import PutMeta, Records
 from cluster.protocol.inputs import Booted
 from cluster.protocol.outbox import Outbox
 from cluster.util.undecodable import decode_or_none
-from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.members import MemberRecord, MemberState, NodeId
 
 AllRecovered = bool
 _SAVED_COUNTS_KEY: Final = "commit-counts"
@@ -61,37 +61,37 @@ class ReplacedDisks:
 
     def __init__(self) -> None:
         self._previous_disks: dict[NodeId, int] = {}
-        """The previous `Claim.disk` of each member that has a new disk."""
+        """The previous `MemberRecord.disk` of each member that has a new disk."""
         self._recovered: set[NodeId] = set()
 
     def member_names(self) -> tuple[NodeId, ...]:
         return tuple(sorted(self._previous_disks))
 
-    def on_member_updated(self, claim: Claim, old: Claim) -> None:
-        """Update the set of members with new disks after a member's record has changed. `claim` is
+    def on_member_updated(self, record: MemberRecord, old: MemberRecord) -> None:
+        """Update the set of members with new disks after a member's record has changed. `record` is
         the new membership record, and `old` is the previous one.
         """
-        name = claim.name
-        if claim.is_forcibly_removed:
+        name = record.name
+        if record.is_forcibly_removed:
             self._previous_disks.pop(name, None)
             return
-        if has_replaced_directory(claim, old):
+        if has_replaced_directory(record, old):
             self._previous_disks.setdefault(name, old.disk)
             self._recovered.discard(name)
-        if _has_left_after_drain(claim):
+        if _has_left_after_drain(record):
             self._recovered.add(name)
 
-    def remember_awaited_disk(self, claim: Claim, disk: int) -> bool:
+    def remember_awaited_disk(self, record: MemberRecord, disk: int) -> bool:
         """Track a member whose earlier `disk` might have the data of an open loss. Return whether
         the member is newly tracked.
 
         The member can have reported its recovery before any node recorded the loss.
         """
-        if disk >= claim.directory_epoch or claim.is_forcibly_removed:
+        if disk >= record.directory_epoch or record.is_forcibly_removed:
             return False
-        if claim.name in self._previous_disks:
+        if record.name in self._previous_disks:
             return False
-        self._previous_disks[claim.name] = disk
+        self._previous_disks[record.name] = disk
         return True
 
     def mark_recovered(self, name: NodeId, awaited: Collection[NodeId] = ()) -> AllRecovered:
@@ -109,18 +109,20 @@ class ReplacedDisks:
         self._recovered.clear()
         return True
 
-    def member_record_to_persist(self, claim: Claim, awaited: Collection[NodeId] = ()) -> Claim:
+    def member_record_to_persist(
+        self, record: MemberRecord, awaited: Collection[NodeId] = ()
+    ) -> MemberRecord:
         """Return the version of a membership record that should be saved to disk.
 
         If the member is still tracked as having a new disk, the saved record refers to its old
         disk. If a loss awaits that disk, the record must not claim that the disk was drained.
         """
-        previous_disk = self._previous_disks.get(claim.name)
+        previous_disk = self._previous_disks.get(record.name)
         if previous_disk is None:
-            return claim
-        if claim.has_left_drained and claim.name in awaited:
-            claim = replace(claim, draining=False)
-        return replace(claim, disk=previous_disk)
+            return record
+        if record.has_left_drained and record.name in awaited:
+            record = replace(record, draining=False)
+        return replace(record, disk=previous_disk)
 
 
 class _ReportedCommits(Struct, gc=False, array_like=True):
@@ -174,12 +176,12 @@ class DiskCommitCounts:
     def _save(self) -> None:
         self._out.persist_or_repeat((self.to_disk_write(),), self._save)
 
-    def highest_commit_count(self, claim: Claim) -> int:
+    def highest_commit_count(self, record: MemberRecord) -> int:
         """Return the highest commit count that this member's disk has reported, or 0."""
-        reported = self._reported.get(claim.name)
-        return reported.highest if reported is not None and reported.disk == claim.disk else 0
+        reported = self._reported.get(record.name)
+        return reported.highest if reported is not None and reported.disk == record.disk else 0
 
-    def commit_count_before_restart(self, member: Claim) -> int:
+    def commit_count_before_restart(self, member: MemberRecord) -> int:
         """Return the highest disk commit count that a member reported before its latest restart, or
         0 if none is known.
 
@@ -190,24 +192,24 @@ class DiskCommitCounts:
             return 0
         return reported.earlier if reported.epoch == member.epoch else reported.highest
 
-    def record_commits(self, claim: Claim, commit_count: int) -> None:
+    def record_commits(self, record: MemberRecord, commit_count: int) -> None:
         """Record a commit count that a member reported."""
-        reported = self._reported.get(claim.name)
-        if reported is None or reported.disk != claim.disk:
+        reported = self._reported.get(record.name)
+        if reported is None or reported.disk != record.disk:
             if len(self._reported) >= DISKS_MAX:
                 self._reported.clear()
-            reported = self._reported[claim.name] = _ReportedCommits(claim.disk, claim.epoch)
-        elif reported.epoch < claim.epoch:
-            reported.epoch, reported.earlier = claim.epoch, reported.highest
+            reported = self._reported[record.name] = _ReportedCommits(record.disk, record.epoch)
+        elif reported.epoch < record.epoch:
+            reported.epoch, reported.earlier = record.epoch, reported.highest
         if commit_count > reported.highest:
             reported.highest = commit_count
 
 
-def has_replaced_directory(claim: Claim, old: Claim) -> bool:
+def has_replaced_directory(record: MemberRecord, old: MemberRecord) -> bool:
     """Return whether a member has lost the data directory that it had in its earlier record."""
-    return claim.directory_epoch > (old.disk or old.epoch) and not _has_left_after_drain(old)
+    return record.directory_epoch > (old.disk or old.epoch) and not _has_left_after_drain(old)
 
 
-def _has_left_after_drain(member: Claim) -> bool:
+def _has_left_after_drain(member: MemberRecord) -> bool:
     """Return whether the member left after transferring all of its data to other nodes."""
     return member.state is MemberState.LEFT and member.draining

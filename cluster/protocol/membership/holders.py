@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from cluster.protocol.membership.membership import Membership
 from cluster.values.losses import DiskId, DiskIds
-from cluster.values.members import Claim, NodeId
+from cluster.values.members import MemberRecord, NodeId
 
 Owners = tuple[tuple[NodeId, ...], ...]
 """The owners of each partition."""
@@ -68,15 +68,15 @@ class PartitionHolders:
             if self._members.is_alive_or_suspect(name):
                 self._add(name, partitions)
 
-    def on_member_updated(self, claim: Claim) -> None:
-        self._filled.discard(claim.name)
-        if claim.has_left_drained:
-            for partition in self._held.pop((claim.name, claim.disk), ()):
+    def on_member_updated(self, record: MemberRecord) -> None:
+        self._filled.discard(record.name)
+        if record.has_left_drained:
+            for partition in self._held.pop((record.name, record.disk), ()):
                 for owner in self._owners[partition]:
-                    if owner != claim.name:
+                    if owner != record.name:
                         self._add(owner, [partition])
-        elif claim.name in self._owned and self._members.is_alive(claim.name):
-            self._add(claim.name, self._owned[claim.name])
+        elif record.name in self._owned and self._members.is_alive(record.name):
+            self._add(record.name, self._owned[record.name])
 
     def mark_filled(self, name: NodeId) -> None:
         """Record that a member has finished all transfers for the current ring."""
@@ -95,6 +95,6 @@ class PartitionHolders:
                 self._add(owner, [partition])
 
     def _add(self, name: NodeId, partitions: list[int]) -> None:
-        claim = self._members.claims.get(name)
-        if claim is not None and not claim.is_forcibly_removed:
-            self._held.setdefault((name, claim.disk), set()).update(partitions)
+        record = self._members.records.get(name)
+        if record is not None and not record.is_forcibly_removed:
+            self._held.setdefault((name, record.disk), set()).update(partitions)

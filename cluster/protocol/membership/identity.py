@@ -35,7 +35,7 @@ from cluster.protocol.membership.membership import Membership
 from cluster.protocol.messages import Packet, PushPull
 from cluster.protocol.outbox import Outbox
 from cluster.util.undecodable import decode_or_none
-from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.members import MemberRecord, MemberState, NodeId
 from cluster.values.snapshot import OtherClusterRelation
 
 FOUNDER, NEWCOMER = "0", "1"
@@ -76,8 +76,8 @@ def _format_cluster_of(packet: Packet) -> str:
     return format_cluster_name(packet.cluster, packet.identity)
 
 
-def _find_claim(view: PushPull, name: NodeId) -> Claim | None:
-    return next((claim for claim in view.claims if claim.name == name), None)
+def _find_record(view: PushPull, name: NodeId) -> MemberRecord | None:
+    return next((record for record in view.records if record.name == name), None)
 
 
 class ClusterIdentity:
@@ -147,7 +147,7 @@ class ClusterIdentity:
     @property
     def knows_no_peers(self) -> bool:
         """Whether this node knows no other members, and so may still join any cluster."""
-        return len(self._members.claims) == 1
+        return len(self._members.records) == 1
 
     def allow_adopting_cluster_id(self) -> None:
         """Mark this node as new, so that it adopts the ID of the next cluster that responds. Do
@@ -163,7 +163,7 @@ class ClusterIdentity:
         """
         if self._has_other_partition_count(packet):
             return False
-        known = self._members.claims.get(packet.sender)
+        known = self._members.records.get(packet.sender)
         # If all nodes were started with seeds, some still have the founder's identity with the
         # newcomer prefix, so the comparison ignores the prefix.
         same_identity = bool(packet.identity) and packet.identity[1:] == self._out.identity[1:]
@@ -181,7 +181,7 @@ class ClusterIdentity:
             self._save()
             self._members.other_clusters.on_joined(_format_cluster_of(packet))
             # Upgraded data directories of one cluster also start with different identities.
-            if is_older and self._members.own_claim.disk > self.before:
+            if is_older and self._members.own_record.disk > self.before:
                 self.on_joined_older_cluster()
         return True
 
@@ -205,19 +205,19 @@ class ClusterIdentity:
             )
         return True
 
-    def _is_same_cluster(self, view: PushPull, sender_record: Claim | None) -> bool:
+    def _is_same_cluster(self, view: PushPull, sender_record: MemberRecord | None) -> bool:
         if view.joins:
             return True
-        claim_about_self = _find_claim(view, self._out.name)
-        if claim_about_self is None or sender_record is None:
+        record_about_self = _find_record(view, self._out.name)
+        if record_about_self is None or sender_record is None:
             return False
-        if claim_about_self.epoch in (self._out.epoch, self.before):
+        if record_about_self.epoch in (self._out.epoch, self.before):
             return True
         # A node can crash after it has saved a peer, but before it has saved the identity that both
         # have adopted. The two nodes then still know each other's data directories.
-        sender = _find_claim(view, sender_record.name)
+        sender = _find_record(view, sender_record.name)
         knows_sender = sender is not None and sender.disk == sender_record.disk != 0
-        return knows_sender and claim_about_self.disk == self._members.own_claim.disk
+        return knows_sender and record_about_self.disk == self._members.own_record.disk
 
     # --- returning to a cluster after a wipe --------------------------------------------------
 
@@ -228,10 +228,10 @@ class ClusterIdentity:
         if self.knows_no_peers:
             if self.joining() and self._out.now < self._booted_at + SEED_PRIORITY_US:
                 return False
-            claim = _find_claim(view, self._out.name)
-            if claim is None or claim.state is MemberState.LEFT:
+            record = _find_record(view, self._out.name)
+            if record is None or record.state is MemberState.LEFT:
                 return False
-            return claim.gossip == self._members.own_claim.gossip
+            return record.gossip == self._members.own_record.gossip
         pending = self._pending_return
         return pending is not None and pending.request.packet is packet and not pending.unconfirmed
 
@@ -240,7 +240,7 @@ class ClusterIdentity:
         packet, view = event.packet, event.packet.body
         if not isinstance(view, PushPull):
             return None
-        sender = _find_claim(view, packet.sender)
+        sender = _find_record(view, packet.sender)
         if sender is None or sender.state is not MemberState.ALIVE:
             return None
         if not view.answer and self._try_ask_peers_if_empty(event, view):
@@ -253,11 +253,11 @@ class ClusterIdentity:
     def _relation_to_requester(self, view: PushPull) -> OtherClusterRelation | None:
         if view.joins or (self.knows_no_peers and not self.has_data):
             return None
-        own, claim = self._members.own_claim, _find_claim(view, self._out.name)
-        if claim is not None and claim.gossip == own.gossip:
-            is_earlier_disk = claim.disk != own.disk and claim.state is not MemberState.LEFT
+        own, record = self._members.own_record, _find_record(view, self._out.name)
+        if record is not None and record.gossip == own.gossip:
+            is_earlier_disk = record.disk != own.disk and record.state is not MemberState.LEFT
             return "member" if is_earlier_disk else None
-        is_seed = bool(view.at) and all(each.gossip != own.gossip for each in view.claims)
+        is_seed = bool(view.at) and all(each.gossip != own.gossip for each in view.records)
         return "seed" if is_seed and (view.has_data or self.has_data) else None
 
     def _try_ask_peers_if_empty(self, event: PacketReceived, view: PushPull) -> bool:
@@ -271,7 +271,7 @@ class ClusterIdentity:
         earlier = self._pending_return
         if earlier is not None and self._out.now < earlier.expires_at:
             return True
-        peers = self._members.claims.keys() - {self._out.name}
+        peers = self._members.records.keys() - {self._out.name}
         self._pending_return = _PendingReturn(event, self._out.now + CONFIRMATION_TIMEOUT_US, peers)
         for name in sorted(peers):
             self._members.send_push_pull(name)
@@ -279,7 +279,7 @@ class ClusterIdentity:
 
     def on_push_pull(self, packet: Packet, view: PushPull) -> PacketReceived | None:
         """Handle a member's push/pull. Return a postponed request if it may now be accepted."""
-        own_origin, sender = self._members.founders.origin, _find_claim(view, packet.sender)
+        own_origin, sender = self._members.founders.origin, _find_record(view, packet.sender)
         if sender is not None and 0 != own_origin != view.origin != 0:
             self._members.other_clusters.record(sender, _format_cluster_of(packet), "history")
         pending = self._pending_return
@@ -299,12 +299,12 @@ class ClusterIdentity:
         """
         if self._out.config.architecture.kind not in ("masterless", "primary"):
             return False  # A master would overwrite the data of one cluster.
-        remembered = {claim.name: claim for claim in view.claims}
-        for claim in self._members.claims.values():
-            old = remembered.get(claim.name)
-            if old is None or old.gossip != claim.gossip or old.state is MemberState.LEFT:
+        remembered = {record.name: record for record in view.records}
+        for record in self._members.records.values():
+            old = remembered.get(record.name)
+            if old is None or old.gossip != record.gossip or old.state is MemberState.LEFT:
                 return False
-            if claim.disk <= max(old.epoch, packet.epoch):
+            if record.disk <= max(old.epoch, packet.epoch):
                 return False
         return True
 

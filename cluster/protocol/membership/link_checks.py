@@ -72,7 +72,7 @@ class LinkChecks:
         if check is None:
             return
         is_running = self._members.is_alive_or_suspect(name)
-        if not is_running or self._members.claims[name].epoch != check.epoch:
+        if not is_running or self._members.records[name].epoch != check.epoch:
             self.end_check(name)
             return
         check.rounds += 1
@@ -83,7 +83,7 @@ class LinkChecks:
 
     def respond(self, sender: NodeId) -> None:
         """Respond to a ping of another member's check."""
-        if sender in self._members.claims:
+        if sender in self._members.records:
             self._send_on_both_channels(sender, Ack(CHECK_NUMBER, self._members.me))
 
     def _send_on_both_channels(self, name: NodeId, body: Message) -> None:

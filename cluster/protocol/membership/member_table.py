@@ -1,11 +1,11 @@
-"""The table that stores the newest claim about each member."""
+"""The table that stores the newest record about each member."""
 
 from __future__ import annotations
 
 import hashlib
 from bisect import bisect_left, insort
 
-from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.members import Address, MemberRecord, MemberState, NodeId
 
 
 class _SortedNames:
@@ -31,9 +31,9 @@ class _SortedNames:
         return self._cached
 
 
-def _hash_member_record(claim: Claim) -> int:
+def _hash_member_record(record: MemberRecord) -> int:
     """Return a 64-bit hash of the name, epoch, incarnation and state in a membership record."""
-    row = " ".join(map(str, (claim.name, *claim.precedence_key))).encode()
+    row = " ".join(map(str, (record.name, *record.precedence_key))).encode()
     return int.from_bytes(hashlib.blake2b(row, digest_size=8).digest())
 
 
@@ -44,9 +44,9 @@ class MemberTable:
     have to scan all members.
     """
 
-    def __init__(self, own_record: Claim) -> None:
+    def __init__(self, own_record: MemberRecord) -> None:
         self.me = own_record.name
-        self.claims: dict[NodeId, Claim] = {}
+        self.records: dict[NodeId, MemberRecord] = {}
         self.version = 0
         """Counter that increases with every change. Callers use it to invalidate cached results."""
         self._up_to = {state: _SortedNames() for state in MemberState}
@@ -57,33 +57,33 @@ class MemberTable:
         self._digest_text = ""
         """Cached text form of the digest, or an empty string if it must be recomputed."""
         self._ring: tuple[NodeId, ...] | None = None
-        self._view: tuple[Claim, ...] | None = None
+        self._view: tuple[MemberRecord, ...] | None = None
         self._possible_holders: tuple[NodeId, ...] | None = None
         self.put(own_record)
 
-    def put(self, claim: Claim) -> None:
+    def put(self, record: MemberRecord) -> None:
         """Store a membership record, replacing any earlier record of the same member."""
-        name = claim.name
-        old = self.claims.get(name)
-        self.claims[name] = claim
+        name = record.name
+        old = self.records.get(name)
+        self.records[name] = record
         self._on_changed()
-        if old is not None and old.gossip != claim.gossip:
+        if old is not None and old.gossip != record.gossip:
             self._unindex_address(old)
-        self._name_by_address[claim.gossip] = name
-        if old is None or old.on_ring != claim.on_ring:
+        self._name_by_address[record.gossip] = name
+        if old is None or old.on_ring != record.on_ring:
             self._ring = None
-        if old is None or old.state is not claim.state:
-            self._update_state_lists(name, None if old is None else old.state, claim.state)
-        claim_hash = _hash_member_record(claim)
-        self._digest ^= claim_hash ^ self._hashes.get(name, 0)
+        if old is None or old.state is not record.state:
+            self._update_state_lists(name, None if old is None else old.state, record.state)
+        record_hash = _hash_member_record(record)
+        self._digest ^= record_hash ^ self._hashes.get(name, 0)
         self._digest_text = ""
-        self._hashes[name] = claim_hash
+        self._hashes[name] = record_hash
 
     def remove_member(self, name: NodeId) -> None:
         """Delete the record of a member that has left the cluster."""
-        claim = self.claims.pop(name)
+        record = self.records.pop(name)
         self._on_changed()
-        self._unindex_address(claim)
+        self._unindex_address(record)
         self._up_to[MemberState.LEFT].discard(name)
         self._digest ^= self._hashes.pop(name)
         self._digest_text = ""
@@ -94,7 +94,7 @@ class MemberTable:
         self._view = None
         self._possible_holders = None
 
-    def _unindex_address(self, member: Claim) -> None:
+    def _unindex_address(self, member: MemberRecord) -> None:
         """Remove a member's address from the index, unless another member now uses that address."""
         if self._name_by_address.get(member.gossip) == member.name:
             del self._name_by_address[member.gossip]
@@ -122,13 +122,13 @@ class MemberTable:
         known, present = self.peers(MemberState.REMOVED), self.peers(MemberState.SUSPECT)
         if len(known) == len(present):
             return ()
-        return tuple(n for n in known if self.claims[n].state > MemberState.SUSPECT)
+        return tuple(n for n in known if self.records[n].state > MemberState.SUSPECT)
 
     def ring_members(self) -> tuple[NodeId, ...]:
         """Return the sorted names of the members that haven't left, been removed or drained."""
         if self._ring is None:
             names = sorted((self.me, *self.peers(MemberState.DEAD)))
-            self._ring = tuple(n for n in names if self.claims[n].on_ring)
+            self._ring = tuple(n for n in names if self.records[n].on_ring)
         return self._ring
 
     def possible_holders(self) -> tuple[NodeId, ...]:
@@ -136,7 +136,7 @@ class MemberTable:
         whether or not they are on the ring.
         """
         if self._possible_holders is None:
-            others = (claim for claim in self.all_records() if claim.name != self.me)
+            others = (record for record in self.all_records() if record.name != self.me)
             self._possible_holders = tuple(c.name for c in others if c.might_have_unique_writes)
         return self._possible_holders
 
@@ -144,10 +144,10 @@ class MemberTable:
         """Return the name of the member with this gossip address, or None if there is none."""
         return self._name_by_address.get(address)
 
-    def all_records(self) -> tuple[Claim, ...]:
+    def all_records(self) -> tuple[MemberRecord, ...]:
         """Return all membership records, sorted by member name."""
         if self._view is None:
-            self._view = tuple(claim for _, claim in sorted(self.claims.items()))
+            self._view = tuple(record for _, record in sorted(self.records.items()))
         return self._view
 
     def digest(self) -> str:

@@ -43,7 +43,7 @@ from cluster.values.members import (
     NOBODY,
     SUSPECT,
     Address,
-    Claim,
+    MemberRecord,
     MemberState,
     NodeId,
     PrecedenceKey,
@@ -67,7 +67,7 @@ OUT_OF_DATE: Final = "this data directory is out of date"
 """Part of the error message for a node whose data directory is outdated."""
 
 
-def _advice_for_copy(original: Claim) -> str:
+def _advice_for_copy(original: MemberRecord) -> str:
     return (
         f"{original.name} is still running at {original.gossip}. To move it, stop that "
         "process first, and then use its data directory"
@@ -99,7 +99,7 @@ class Membership:
         """Whether this node's seeds might include another node."""
         self.rumours = GossipQueue(config.retransmit_mult)
         self.roster = MemberTable(
-            Claim(
+            MemberRecord(
                 name=out.name,
                 epoch=out.epoch,
                 incarnation=0,
@@ -109,7 +109,7 @@ class Membership:
                 http_hostname=http_hostname,
             )
         )
-        self.claims = self.roster.claims
+        self.records = self.roster.records
         """The newest membership record of each member. Callers must not modify the dictionary."""
         self.health = LocalHealth(out, config)
         self.suspicions = Suspicions(out, config, self.roster)
@@ -118,7 +118,7 @@ class Membership:
         self.links = LinkEvidence()
         self.replaced = ReplacedDisks()
         self.disks = DiskCommitCounts(out)
-        self.moves = MovedMembers(out, self.claims, self.suspicions)
+        self.moves = MovedMembers(out, self.records, self.suspicions)
         self.founders = FoundingVoters(out)
         self.other_clusters = OtherClusters(out, self.roster)
         self.options = OptionVotes(self.roster, out)
@@ -142,12 +142,14 @@ class Membership:
         """Callback for when the set of ring members may have changed."""
         self.on_alive: Callable[[NodeId], None] = lambda _name: None
         """Callback for when a member joins, recovers or restarts."""
-        self.on_updated: Callable[[Claim, Claim | None], None] = lambda _claim, _old: None
+        self.on_updated: Callable[[MemberRecord, MemberRecord | None], None] = (
+            lambda _record, _old: None
+        )
         """Callback that receives the new and the previous membership record of another member."""
         self.on_removed: Callable[[], None] = lambda: None
         """Callback for when this node learns that it was removed from the ring."""
         self.on_earlier_disk: Callable[[int], None] = lambda _disk: None
-        """Callback that receives an earlier `Claim.disk` of this node that a peer remembers."""
+        """Callback that receives an earlier `MemberRecord.disk` of this node that a peer remembers."""
         self.on_forgotten: Callable[[], None] = lambda: None
         """Callback for when a member is declared permanently lost."""
         self.on_accused: Callable[[NodeId], None] = lambda _peer: None
@@ -160,9 +162,9 @@ class Membership:
     # --- queries ------------------------------------------------------------------------------
 
     @property
-    def own_claim(self) -> Claim:
+    def own_record(self) -> MemberRecord:
         """This node's own membership record."""
-        return self.claims[self.me]
+        return self.records[self.me]
 
     @property
     def version(self) -> int:
@@ -172,22 +174,22 @@ class Membership:
     @property
     def is_joining(self) -> bool:
         """Whether this node was started to join a cluster, and hasn't found another member yet."""
-        return self.started_to_join and len(self.claims) == 1
+        return self.started_to_join and len(self.records) == 1
 
     def state(self, name: NodeId) -> MemberState | None:
         """Return the state of a member, or None if the member is unknown."""
-        claim = self.claims.get(name)
-        return claim.state if claim is not None else None
+        record = self.records.get(name)
+        return record.state if record is not None else None
 
     def is_alive(self, name: NodeId) -> bool:
         """Return whether a member is marked as alive. A suspect doesn't count as alive."""
-        claim = self.claims.get(name)
-        return claim is not None and claim.state is ALIVE
+        record = self.records.get(name)
+        return record is not None and record.state is ALIVE
 
     def is_alive_or_suspect(self, name: NodeId) -> bool:
         """Return whether a member is worth contacting. A suspect might still respond."""
-        claim = self.claims.get(name)
-        return claim is not None and claim.state <= SUSPECT
+        record = self.records.get(name)
+        return record is not None and record.state <= SUSPECT
 
     def peers(self, worst_state: MemberState) -> tuple[NodeId, ...]:
         """Return the sorted names of the other members, filtered by state.
@@ -206,20 +208,20 @@ class Membership:
         with a write that the owners lack.
         """
         holders = self.roster.possible_holders()
-        return tuple(name for name in holders if self.claims[name].state is MemberState.REMOVED)
+        return tuple(name for name in holders if self.records[name].state is MemberState.REMOVED)
 
     def unverified_members(self) -> tuple[NodeId, ...]:
         """Return the sorted names of the members that are alive only according to a saved record."""
         return tuple(name for name in self.peers(ALIVE) if name not in self.seen_alive)
 
     def address(self, name: NodeId) -> Address:
-        return self.claims[name].gossip
+        return self.records[name].gossip
 
     def send(
         self, to: NodeId, body: Message, *, traced: bool | None = None, key: bytes = b""
     ) -> None:
         """Send a message over a stream to a known member (see `Outbox.send`)."""
-        self._out.send(to, self.claims[to].gossip, "stream", body, traced=traced, key=key)
+        self._out.send(to, self.records[to].gossip, "stream", body, traced=traced, key=key)
 
     def name_by_address(self, address: Address) -> NodeId | None:
         """Return the name of the member with this gossip address, or None if there is none."""
@@ -238,7 +240,7 @@ class Membership:
             for c in self.roster.all_records()
         )
 
-    def all_records(self) -> tuple[Claim, ...]:
+    def all_records(self) -> tuple[MemberRecord, ...]:
         return self.roster.all_records()
 
     def record_round_trip(self, name: NodeId, took_us: int) -> None:
@@ -250,15 +252,15 @@ class Membership:
         round_trips, self._round_trips = self._round_trips, {}
         return round_trips
 
-    # --- incoming claims ----------------------------------------------------------------------
+    # --- incoming records ----------------------------------------------------------------------
 
     def record_contact(self, name: NodeId, boot_epoch: int) -> None:
         """Record that a packet arrived directly from a member. `boot_epoch` identifies the boot of the
         sender's process.
         """
         self._current_sender = name, boot_epoch
-        claim = self.claims.get(name)
-        if claim is not None and claim.epoch == boot_epoch:
+        record = self.records.get(name)
+        if record is not None and record.epoch == boot_epoch:
             self.last_heard[name] = self._out.now
             self.seen_alive.add(name)
             if self.suspicions.refused_at:
@@ -269,16 +271,16 @@ class Membership:
         handled.
         """
         if commits and self.knows_sending_process(name):
-            self.disks.record_commits(self.claims[name], commits)
+            self.disks.record_commits(self.records[name], commits)
 
     def knows_sending_process(self, name: NodeId) -> bool:
         """Return whether a member's record describes the process whose packet is being handled."""
-        claim = self.claims.get(name)
-        return claim is not None and claim.epoch == self._current_sender[1]
+        record = self.records.get(name)
+        return record is not None and record.epoch == self._current_sender[1]
 
     def apply_peer_update(
         self,
-        claim: Claim,
+        record: MemberRecord,
         via: UpdateSource,
         sender: NodeId,
         evidence: SenderEvidence = NO_DOUBTS,
@@ -289,61 +291,63 @@ class Membership:
         record. `evidence` matters only if the update announces a new process of the sender.
         `is_verified` is false if the member is one of the sender's `unverified_members`.
         """
-        old = self.claims.get(claim.name)
-        self._merge_peer_update(claim, via, sender, evidence)
-        stored = self.claims.get(claim.name)
-        if stored is None or claim.state is not ALIVE or claim.name == self.me:
+        old = self.records.get(record.name)
+        self._merge_peer_update(record, via, sender, evidence)
+        stored = self.records.get(record.name)
+        if stored is None or record.state is not ALIVE or record.name == self.me:
             return
         if not is_verified:
             if stored is not old:
-                self.rumours.discard(claim.name)  # Its recipients would take gossip as evidence.
-        elif claim.name not in self.seen_alive and stored.precedence_key == claim.precedence_key:
-            self.seen_alive.add(claim.name)
+                self.rumours.discard(record.name)  # Its recipients would take gossip as evidence.
+        elif record.name not in self.seen_alive and stored.precedence_key == record.precedence_key:
+            self.seen_alive.add(record.name)
 
     def _merge_peer_update(
-        self, claim: Claim, via: UpdateSource, sender: NodeId, evidence: SenderEvidence
+        self, record: MemberRecord, via: UpdateSource, sender: NodeId, evidence: SenderEvidence
     ) -> None:
-        old = self.claims.get(claim.name)
-        if claim.name == self.me != sender and claim.epoch == self._out.epoch:
+        old = self.records.get(record.name)
+        if record.name == self.me != sender and record.epoch == self._out.epoch:
             self.moves.is_admitted = self._out.counts_commits = True
-        if old is claim or (old == claim and claim.state is ALIVE):
-            return  # Most claims in a push/pull are unchanged.
-        if claim.name == self.me:
-            self._on_update_about_self(claim, via, sender)
+        if old is record or (old == record and record.state is ALIVE):
+            return  # Most records in a push/pull are unchanged.
+        if record.name == self.me:
+            self._on_update_about_self(record, via, sender)
         elif old is None:
-            self._add_member(claim, via, sender)
+            self._add_member(record, via, sender)
         else:
-            if via == "pushpull" and claim.state is MemberState.DEAD:
-                claim = self._downgrade_to_suspect(claim)
-            order, known = claim.precedence_key, old.precedence_key
+            if via == "pushpull" and record.state is MemberState.DEAD:
+                record = self._downgrade_to_suspect(record)
+            order, known = record.precedence_key, old.precedence_key
             # A record that was saved before a restart can still name a replaced disk, and one that
             # has passed through version 0.16 lacks `guards_undo`.
-            is_more_exact = (claim.disk, claim.guards_undo) > (old.disk, old.guards_undo)
+            is_more_exact = (record.disk, record.guards_undo) > (old.disk, old.guards_undo)
             if order > known or (order == known and is_more_exact):
-                epoch_ok = claim.epoch == old.epoch or self._is_boot_epoch_plausible(claim)
-                if not epoch_ok or not self._may_replace_record(claim, old):
+                epoch_ok = record.epoch == old.epoch or self._is_boot_epoch_plausible(record)
+                if not epoch_ok or not self._may_replace_record(record, old):
                     return
-                if claim.name != sender or not self.moves.withholds(claim, old, evidence):
-                    self._apply_update(claim, via, sender)
-            elif order == known and claim.state is SUSPECT and claim.accuser:
-                self._confirm_suspicion(claim)
+                if record.name != sender or not self.moves.withholds(record, old, evidence):
+                    self._apply_update(record, via, sender)
+            elif order == known and record.state is SUSPECT and record.accuser:
+                self._confirm_suspicion(record)
 
-    def _add_member(self, claim: Claim, via: UpdateSource, source: NodeId) -> None:
-        if not re.match(NAME_PATTERN, claim.name) or not self._is_boot_epoch_plausible(claim):
+    def _add_member(self, record: MemberRecord, via: UpdateSource, source: NodeId) -> None:
+        if not re.match(NAME_PATTERN, record.name) or not self._is_boot_epoch_plausible(record):
             return
-        if len(self.claims) >= MEMBERS_MAX and not self._try_free_member_slot(claim):
+        if len(self.records) >= MEMBERS_MAX and not self._try_free_member_slot(record):
             return
-        if claim.is_forcibly_removed:
+        if record.is_forcibly_removed:
             later = [
-                c for c in self.claims.values() if c.is_forcibly_removed and c.epoch >= claim.epoch
+                c
+                for c in self.records.values()
+                if c.is_forcibly_removed and c.epoch >= record.epoch
             ]
             if len(later) >= FORGOTTEN_MAX:
-                return  # The claim is no newer than the lost members that were already discarded.
-        if via == "pushpull" and claim.state is MemberState.DEAD:
-            claim = self._downgrade_to_suspect(claim)
-        self._apply_update(claim, via, source)
+                return  # The record is no newer than the lost members that were already discarded.
+        if via == "pushpull" and record.state is MemberState.DEAD:
+            record = self._downgrade_to_suspect(record)
+        self._apply_update(record, via, source)
 
-    def _downgrade_to_suspect(self, dead: Claim) -> Claim:
+    def _downgrade_to_suspect(self, dead: MemberRecord) -> MemberRecord:
         """Return the record to store for a member that a peer's member list calls dead."""
         if dead.has_stopped:
             return dead  # The member has said so itself.
@@ -351,7 +355,7 @@ class Membership:
         self.suspicions.reported_dead[dead.name] = suspect.precedence_key
         return suspect
 
-    def _try_free_member_slot(self, newcomer: Claim) -> bool:
+    def _try_free_member_slot(self, newcomer: MemberRecord) -> bool:
         """Try to make space in the member table for a new member, and return whether that
         succeeded.
 
@@ -362,8 +366,10 @@ class Membership:
             return False
         left = [
             (self.since.get(name, 0), name)
-            for name, claim in self.claims.items()
-            if claim.state is MemberState.LEFT and claim.draining and not claim.is_forcibly_removed
+            for name, record in self.records.items()
+            if record.state is MemberState.LEFT
+            and record.draining
+            and not record.is_forcibly_removed
         ]
         since, name = min(left, default=(self._out.now, self.me))
         if name == self.me or self._out.now - since < LEFT_RETENTION_US:
@@ -371,7 +377,7 @@ class Membership:
         self._remove_member(name)
         return True
 
-    def _is_boot_epoch_plausible(self, member: Claim) -> bool:
+    def _is_boot_epoch_plausible(self, member: MemberRecord) -> bool:
         """Return whether the boot epoch (process start time) in a membership update is plausible.
 
         An epoch far in the future results from a corrupt packet or a wrong clock on either node.
@@ -392,7 +398,7 @@ class Membership:
         self._unconfirmed_epochs[member.name] = member.epoch
         return False
 
-    def _may_replace_record(self, new: Claim, old: Claim) -> bool:
+    def _may_replace_record(self, new: MemberRecord, old: MemberRecord) -> bool:
         """Return whether a newer membership record may replace the stored record.
 
         A member that is alive or suspect can't be declared permanently lost, because the operator
@@ -405,54 +411,58 @@ class Membership:
             return old.state > SUSPECT or (is_reported_dead and old.name not in self.last_heard)
         return new.disk >= old.disk or not (new.disk or old.is_forcibly_removed)
 
-    def _on_update_about_self(self, claim: Claim, via: UpdateSource, source: NodeId) -> None:
-        own = self.own_claim
-        if claim.epoch > own.epoch:
-            is_own_copy = claim.disk == own.disk or 0 < claim.disk < own.disk
+    def _on_update_about_self(
+        self, record: MemberRecord, via: UpdateSource, source: NodeId
+    ) -> None:
+        own = self.own_record
+        if record.epoch > own.epoch:
+            is_own_copy = record.disk == own.disk or 0 < record.disk < own.disk
             if source == self.me and is_own_copy:
                 return  # Only a copy that a peer has admitted supersedes this process.
-            if self._is_boot_epoch_plausible(claim):
+            if self._is_boot_epoch_plausible(record):
                 self._out.halt(
-                    f"a newer process is running as {self.me} at {claim.gossip}. If "
+                    f"a newer process is running as {self.me} at {record.gossip}. If "
                     f"{self.me} has moved there, no action is needed. If nothing is running "
                     "there, this computer's clock was set back, so restart this node. "
                     "Otherwise, stop the other process, give it a different name, and "
                     "restart this node (with an empty data directory, if it asks for one)",
                     failed=True,
-                    newer_epoch=claim.epoch,
+                    newer_epoch=record.epoch,
                     kind="name-taken",
                 )
             return
-        if claim.disk > own.disk:
-            self._halt_if_disk_outdated(claim, via, source)
+        if record.disk > own.disk:
+            self._halt_if_disk_outdated(record, via, source)
             return
-        if claim.disk < own.disk and claim.epoch < own.disk:
+        if record.disk < own.disk and record.epoch < own.disk:
             is_new_directory = own.directory_epoch == own.epoch
-            self.returned_empty |= is_new_directory and claim.state is not MemberState.LEFT
-            self.on_earlier_disk(claim.disk)
-        if claim.state is MemberState.REMOVED:
-            self._on_own_removal(claim.precedence_key)
-        if claim.epoch < own.epoch:
-            if claim.state is not MemberState.LEFT:
+            self.returned_empty |= is_new_directory and record.state is not MemberState.LEFT
+            self.on_earlier_disk(record.disk)
+        if record.state is MemberState.REMOVED:
+            self._on_own_removal(record.precedence_key)
+        if record.epoch < own.epoch:
+            if record.state is not MemberState.LEFT:
                 self.rumours.add(own)
                 self.on_accused(source)
             return
         if self.leaving or self.stopping:
             return
-        if claim.precedence_key > own.precedence_key:
-            self._refute(claim)
+        if record.precedence_key > own.precedence_key:
+            self._refute(record)
             self.on_accused(source)
-        elif claim.state is not MemberState.ALIVE:
+        elif record.state is not MemberState.ALIVE:
             self.on_accused(source)
 
     def on_remembered_removal(self, removal: PrecedenceKey) -> None:
         """Handle a removal of this node that a peer remembers, unless it concerns another disk."""
-        own = self.own_claim
+        own = self.own_record
         if own.disk <= removal[0] <= own.epoch:
             self._on_own_removal(removal)
 
     def _on_own_removal(self, removal: PrecedenceKey) -> None:
-        if self.own_claim.state is MemberState.ALIVE and self._try_record_removal(self.me, removal):
+        if self.own_record.state is MemberState.ALIVE and self._try_record_removal(
+            self.me, removal
+        ):
             self.on_removed()
 
     def _try_record_removal(self, name: NodeId, removal: PrecedenceKey) -> bool:
@@ -461,15 +471,17 @@ class Membership:
         self.removals[name] = removal
         return True
 
-    def _refute(self, accusation: Claim) -> None:
+    def _refute(self, accusation: MemberRecord) -> None:
         """Gossip that this node is alive, with an incarnation that overrides the accusation."""
-        raised = replace(self.own_claim, incarnation=accusation.incarnation + 1)
+        raised = replace(self.own_record, incarnation=accusation.incarnation + 1)
         self._out.emit(SuspicionRefuted(raised.incarnation, accusation.state, accusation.accuser))
         self._store_member_record(raised)
         self.rumours.add(raised)
         self.health.adjust_score(+1, "refuted")
 
-    def _halt_if_disk_outdated(self, claim: Claim, via: UpdateSource, source: NodeId) -> None:
+    def _halt_if_disk_outdated(
+        self, record: MemberRecord, via: UpdateSource, source: NodeId
+    ) -> None:
         """Stop this node because the cluster no longer accepts its data directory. The outdated
         data could bring back deleted keys.
 
@@ -478,20 +490,20 @@ class Membership:
         declared the node lost. A forgotten node that could be a master always stops, because its
         peers would drop the writes that it acknowledges.
         """
-        must_stop = claim.is_forcibly_removed and self._out.config.architecture.kind == "failover"
+        must_stop = record.is_forcibly_removed and self._out.config.architecture.kind == "failover"
         may_continue = not must_stop and self.is_majority_alive()
-        if may_continue and claim.epoch == self.own_claim.epoch:
+        if may_continue and record.epoch == self.own_record.epoch:
             return
-        if claim.is_forcibly_removed:
+        if record.is_forcibly_removed:
             self.vouchers.record_rejection(source)
             if may_continue and self.vouchers.is_accepted_by_majority():
                 if via == "pushpull" and self.vouchers.has_voucher():
                     return
-                if via == "gossip" and source in self.claims:
+                if via == "gossip" and source in self.records:
                     # A datagram has no member list. The rejection of this request will have one.
                     self.send_push_pull(source)
                     return
-            problem = f"was forgotten (by a command on {claim.accuser})"
+            problem = f"was forgotten (by a command on {record.accuser})"
             advice = (
                 "Keep this directory, because it may have the only copies of some keys. If the "
                 'command was a mistake, see "Recover a forgotten majority" in the manual. '
@@ -508,11 +520,15 @@ class Membership:
         self._out.halt(
             f"{self.me} {problem}: {OUT_OF_DATE} and could bring back deleted keys. {advice}",
             failed=True,
-            kind="forgotten" if claim.is_forcibly_removed else "newer-disk",
+            kind="forgotten" if record.is_forcibly_removed else "newer-disk",
         )
 
     def halt_for_outdated_disk(
-        self, sender: NodeId, view: tuple[Claim, ...] = (), *, is_original_running: bool = False
+        self,
+        sender: NodeId,
+        view: tuple[MemberRecord, ...] = (),
+        *,
+        is_original_running: bool = False,
     ) -> None:
         """Halt this node because a peer has shown that its data directory is an older copy. `view`
         is that peer's member list, and `is_original_running` means that the peer has reached the
@@ -528,9 +544,9 @@ class Membership:
             advice += ", or add --restored"
         elif architecture == "masterless":
             advice += ". If you have restored all nodes from snapshots, stop all, and add --restored to each"
-        original = next((claim for claim in view if claim.name == self.me), None)
+        original = next((record for record in view if record.name == self.me), None)
         if original is not None:
-            is_elsewhere = original.gossip != self.own_claim.gossip and original.state is ALIVE
+            is_elsewhere = original.gossip != self.own_record.gossip and original.state is ALIVE
             if is_elsewhere or is_original_running:
                 advice = _advice_for_copy(original)
         self._out.halt(
@@ -541,12 +557,12 @@ class Membership:
             kind="older-copy",
         )
 
-    def halt_for_running_original(self, view: tuple[Claim, ...]) -> None:
+    def halt_for_running_original(self, view: tuple[MemberRecord, ...]) -> None:
         """Halt this node because a peer has reached the process whose data directory or address
         this node uses. `view` is that peer's member list.
         """
-        original = next((claim for claim in view if claim.name == self.me), self.own_claim)
-        if original.disk == self.own_claim.disk:
+        original = next((record for record in view if record.name == self.me), self.own_record)
+        if original.disk == self.own_record.disk:
             reason = (
                 f"this data directory is a copy of a running node's. {_advice_for_copy(original)}"
             )
@@ -558,45 +574,45 @@ class Membership:
             )
         self._out.halt(reason, failed=True, kind="name-taken")
 
-    def _apply_update(self, claim: Claim, via: UpdateSource, source: NodeId) -> None:
-        old = self.claims.get(claim.name)
+    def _apply_update(self, record: MemberRecord, via: UpdateSource, source: NodeId) -> None:
+        old = self.records.get(record.name)
         if old is not None:
-            self.replaced.on_member_updated(claim, old)
+            self.replaced.on_member_updated(record, old)
             # A saved record doesn't show whether its process stopped cleanly after the save.
-            if self._config.counts_restarts and claim.name in self.seen_alive:
-                self.restarts.on_member_updated(claim, old, self._out.now)
-            if claim.epoch > old.epoch and not old.has_stopped:
-                self.links = self.links.after_restart_of(claim.name, self._out.now)
-        self._store_member_record(claim)
-        self._out.emit(MemberChanged(claim, old.state if old else None, via, source))
-        self.rumours.add(claim)
-        if old is None or claim.epoch > old.epoch:
-            self.suspicions.clear_refused_connection(claim.name)
-        if claim.state is MemberState.SUSPECT:
-            self.suspicions.start_suspecting(claim)
+            if self._config.counts_restarts and record.name in self.seen_alive:
+                self.restarts.on_member_updated(record, old, self._out.now)
+            if record.epoch > old.epoch and not old.has_stopped:
+                self.links = self.links.after_restart_of(record.name, self._out.now)
+        self._store_member_record(record)
+        self._out.emit(MemberChanged(record, old.state if old else None, via, source))
+        self.rumours.add(record)
+        if old is None or record.epoch > old.epoch:
+            self.suspicions.clear_refused_connection(record.name)
+        if record.state is MemberState.SUSPECT:
+            self.suspicions.start_suspecting(record)
         else:
-            self.suspicions.stop_suspecting(claim.name)
-        if claim.state is MemberState.DEAD:
-            self._schedule_removal(claim)
+            self.suspicions.stop_suspecting(record.name)
+        if record.state is MemberState.DEAD:
+            self._schedule_removal(record)
         elif old is not None and old.state is MemberState.DEAD:
-            self._out.cancel_timer(("evict", claim.name))
-        self.on_updated(claim, old)
-        if old is None or old.on_ring != claim.on_ring:
+            self._out.cancel_timer(("evict", record.name))
+        self.on_updated(record, old)
+        if old is None or old.on_ring != record.on_ring:
             self.on_ring_changed()
-        if claim.is_forcibly_removed:
+        if record.is_forcibly_removed:
             self._trim_forgotten_members()
             self.on_forgotten()
-        if claim.state is MemberState.ALIVE:
+        if record.state is MemberState.ALIVE:
             if old is not None and MemberState.ALIVE < old.state < MemberState.LEFT:
-                self._flaps.record_recovery(claim.name)
-            self.other_clusters.on_member_alive(claim)
-            self.on_alive(claim.name)
+                self._flaps.record_recovery(record.name)
+            self.other_clusters.on_member_alive(record)
+            self.on_alive(record.name)
 
     def _trim_forgotten_members(self) -> None:
         """Limit the list of permanently lost members to `FORGOTTEN_MAX` entries, by discarding the
         oldest.
         """
-        lost = sorted((c.epoch, c.name) for c in self.claims.values() if c.is_forcibly_removed)
+        lost = sorted((c.epoch, c.name) for c in self.records.values() if c.is_forcibly_removed)
         for _, name in lost[: max(0, len(lost) - FORGOTTEN_MAX)]:
             self._remove_member(name)
 
@@ -609,15 +625,15 @@ class Membership:
         for table in (self.since, self.last_heard, self.protocols):
             table.pop(name, None)
 
-    def _store_member_record(self, claim: Claim) -> None:
-        old = self.claims.get(claim.name)
-        if old is None or old.state != claim.state or old.epoch != claim.epoch:
-            self.since[claim.name] = self._out.now
-        if claim.state is MemberState.REMOVED:
-            self._try_record_removal(claim.name, claim.precedence_key)
-        elif old is not None and claim.disk > old.disk and claim.name != self.me:
-            self.removals.pop(claim.name, None)  # A new disk fetches all partitions anyway.
-        self.roster.put(claim)
+    def _store_member_record(self, record: MemberRecord) -> None:
+        old = self.records.get(record.name)
+        if old is None or old.state != record.state or old.epoch != record.epoch:
+            self.since[record.name] = self._out.now
+        if record.state is MemberState.REMOVED:
+            self._try_record_removal(record.name, record.precedence_key)
+        elif old is not None and record.disk > old.disk and record.name != self.me:
+            self.removals.pop(record.name, None)  # A new disk fetches all partitions anyway.
+        self.roster.put(record)
 
     # --- suspicion ----------------------------------------------------------------------------
 
@@ -625,36 +641,36 @@ class Membership:
         """Mark a member as suspect because it didn't respond to this node's probe. If the member is
         already a suspect, confirm the suspicion.
         """
-        claim = self.claims.get(name)
-        if claim is None:
+        record = self.records.get(name)
+        if record is None:
             return
-        if claim.state is MemberState.ALIVE:
-            accused = replace(claim, state=MemberState.SUSPECT, accuser=self.me)
+        if record.state is MemberState.ALIVE:
+            accused = replace(record, state=MemberState.SUSPECT, accuser=self.me)
             self._apply_update(accused, "probe", self.me)
-        elif claim.state is MemberState.SUSPECT:
-            self._confirm_suspicion(replace(claim, accuser=self.me))
+        elif record.state is MemberState.SUSPECT:
+            self._confirm_suspicion(replace(record, accuser=self.me))
 
-    def _confirm_suspicion(self, claim: Claim) -> None:
-        if self.suspicions.try_add_confirmation(claim):
-            self.rumours.add(claim)
+    def _confirm_suspicion(self, record: MemberRecord) -> None:
+        if self.suspicions.try_add_confirmation(record):
+            self.rumours.add(record)
 
     def on_suspicion_timeout(self, name: NodeId, timer_lag_us: int) -> None:
         """Declare a suspected member dead, because its timeout has expired. If this node was itself
         paused, extend the timeout instead.
         """
-        claim = self.claims.get(name)
-        if claim is None or claim.state is not MemberState.SUSPECT:
+        record = self.records.get(name)
+        if record is None or record.state is not MemberState.SUSPECT:
             return
         if timer_lag_us > self._config.stall_us:
             self.suspicions.extend_deadline(name, 2 * self._config.probe_period_us)
             return
-        dead = replace(claim, state=MemberState.DEAD, accuser=self.me)
+        dead = replace(record, state=MemberState.DEAD, accuser=self.me)
         self._out.swap_causing_fact_ids(self.suspicions.causing_fact_ids(name))
         self._apply_update(dead, "timer", self.me)
 
     # --- departure ----------------------------------------------------------------------------
 
-    def _schedule_removal(self, dead: Claim) -> None:
+    def _schedule_removal(self, dead: MemberRecord) -> None:
         if self._config.evict_after_us != NEVER_US:
             self._out.set_timer(("evict", dead.name), self._out.now + self._config.evict_after_us)
 
@@ -662,28 +678,28 @@ class Membership:
         """Make the removal of each dead member due now. It still requires a majority."""
         if self._config.evict_after_us == NEVER_US:
             return
-        for name, claim in self.claims.items():
-            if claim.state is MemberState.DEAD:
+        for name, record in self.records.items():
+            if record.state is MemberState.DEAD:
                 self._out.set_timer(("evict", name), self._out.now)
 
     def on_eviction_timer(self, name: NodeId, late_us: int) -> None:
         """Remove a member from the hash ring after it has been dead for too long. This node does so
         only if it can see a majority of the members.
         """
-        claim = self.claims.get(name)
-        if claim is None or claim.state is not MemberState.DEAD or self.leaving:
+        record = self.records.get(name)
+        if record is None or record.state is not MemberState.DEAD or self.leaving:
             return
-        if claim.has_stopped or self.stopping:
+        if record.has_stopped or self.stopping:
             return
         if "removal" in self._out.hold.timers:
             self._out.set_timer(("evict", name), self._out.now + SECOND)
             return
         if late_us > self._config.stall_us:
             # This node was paused, so its view may be out of date.
-            self._schedule_removal(claim)
+            self._schedule_removal(record)
             return
         if self.is_majority_alive():
-            removed = replace(claim, state=MemberState.REMOVED, accuser=self.me)
+            removed = replace(record, state=MemberState.REMOVED, accuser=self.me)
             self._apply_update(removed, "timer", self.me)
         else:
             self._out.set_timer(("evict", name), self._out.now + SECOND)
@@ -697,12 +713,12 @@ class Membership:
         """Check whether a member may be declared permanently lost. Return None if so, and otherwise
         a reason code such as `alive`.
         """
-        claim = self.claims.get(name)
-        if claim is None or claim.is_forcibly_removed:
+        record = self.records.get(name)
+        if record is None or record.is_forcibly_removed:
             return "unknown"
         if name == self.me:
             return "self"
-        return "alive" if claim.state <= MemberState.SUSPECT else None
+        return "alive" if record.state <= MemberState.SUSPECT else None
 
     def format_forget_error(self, name: NodeId) -> str:
         """Return an error message that explains why a member can't be declared permanently lost.
@@ -715,7 +731,7 @@ class Membership:
                 return f"{name} is the node that received this request; use `leave` instead"
             case "alive":
                 return (
-                    f"{name} is {self.claims[name].state.label}; stop it first, or use `leave` "
+                    f"{name} is {self.records[name].state.label}; stop it first, or use `leave` "
                     "instead"
                 )
             case None:
@@ -726,23 +742,23 @@ class Membership:
 
         The cluster stops waiting for the member's data and never accepts its disk again.
         """
-        claim = self.claims[name]
-        forgotten_claim = replace(
-            claim, state=MemberState.LEFT, accuser=self.me, draining=True, disk=claim.epoch + 1
+        record = self.records[name]
+        forgotten_record = replace(
+            record, state=MemberState.LEFT, accuser=self.me, draining=True, disk=record.epoch + 1
         )
-        self._apply_update(forgotten_claim, "operator", self.me)
+        self._apply_update(forgotten_record, "operator", self.me)
 
     def set_draining(self, *, draining: bool) -> None:
         """Announce to the cluster that this node is handing its partitions to other nodes. If `draining`
         is false, announce that it accepts partitions again.
         """
-        own = self.own_claim
+        own = self.own_record
         self._gossip_own_record(replace(own, incarnation=own.incarnation + 1, draining=draining))
         self.on_ring_changed()
 
     def set_drain_complete(self, *, is_complete: bool) -> None:
         """Announce whether the owners have all of this drained node's data, if that has changed."""
-        own = self.own_claim
+        own = self.own_record
         if own.is_drain_complete != is_complete:
             raised = replace(own, incarnation=own.incarnation + 1, guards_undo=True)
             self._gossip_own_record(replace(raised, is_drain_complete=is_complete))
@@ -750,18 +766,18 @@ class Membership:
     def stop(self) -> None:
         """Announce that this process is stopping."""
         self.stopping = True
-        self._gossip_own_record(replace(self.own_claim, state=MemberState.DEAD, accuser=self.me))
+        self._gossip_own_record(replace(self.own_record, state=MemberState.DEAD, accuser=self.me))
 
-    def may_still_run(self, claim: Claim) -> bool:
+    def may_still_run(self, record: MemberRecord) -> bool:
         """Return whether a member is alive, is suspect, or is stopping and has just been in contact."""
-        if claim.has_stopped:
-            heard_at = max(self.since[claim.name], self.last_heard.get(claim.name, 0))
+        if record.has_stopped:
+            heard_at = max(self.since[record.name], self.last_heard.get(record.name, 0))
             return self._out.now - heard_at < STOP_MAX_US
-        return claim.state <= SUSPECT
+        return record.state <= SUSPECT
 
     def announce_addresses(self, gossip_address: Address, http_address: Address) -> None:
         """Announce new gossip and HTTP addresses for this node."""
-        own = self.own_claim
+        own = self.own_record
         if (own.gossip, own.http_address) == (gossip_address, http_address) or self.leaving:
             return
         self._gossip_own_record(
@@ -780,33 +796,33 @@ class Membership:
         empty disk.
         """
         self.leaving = True
-        left = replace(self.own_claim, state=MemberState.LEFT, accuser=NOBODY, draining=drained)
+        left = replace(self.own_record, state=MemberState.LEFT, accuser=NOBODY, draining=drained)
         self._gossip_own_record(left)
 
-    def _gossip_own_record(self, claim: Claim) -> None:
-        self._store_member_record(claim)
-        self._out.emit(MemberChanged(claim, MemberState.ALIVE, "operator", self.me))
-        self.rumours.add(claim)
+    def _gossip_own_record(self, record: MemberRecord) -> None:
+        self._store_member_record(record)
+        self._out.emit(MemberChanged(record, MemberState.ALIVE, "operator", self.me))
+        self.rumours.add(record)
 
     def set_disk_creation_epoch(self, disk_epoch: int, first_disk: int = 0) -> None:
         """Record when this node's disk was first used, as a boot epoch. Peers receive the value in
-        the node's membership record, together with `Claim.first_disk`.
+        the node's membership record, together with `MemberRecord.first_disk`.
         """
-        self._store_member_record(replace(self.own_claim, disk=disk_epoch, first_disk=first_disk))
+        self._store_member_record(replace(self.own_record, disk=disk_epoch, first_disk=first_disk))
 
-    def restore_members(self, claims: tuple[Claim, ...]) -> None:
+    def restore_members(self, records: tuple[MemberRecord, ...]) -> None:
         """Load the members that were saved before a restart as the initial view.
 
         The saved states are unverified. Members that were alive or suspect are marked as alive and
         will be probed.
         """
-        for claim in claims:
-            if claim.name == self.me or claim.name in self.claims:
+        for record in records:
+            if record.name == self.me or record.name in self.records:
                 continue
-            if claim.state is MemberState.SUSPECT:
-                claim = replace(claim, state=MemberState.ALIVE, accuser=NOBODY)
-            self._store_member_record(claim)
-            self.vouchers.record_saved_member(claim)
-            self._out.emit(MemberChanged(claim, None, "boot", self.me))
-            if claim.state is MemberState.DEAD:
-                self._schedule_removal(claim)
+            if record.state is MemberState.SUSPECT:
+                record = replace(record, state=MemberState.ALIVE, accuser=NOBODY)
+            self._store_member_record(record)
+            self.vouchers.record_saved_member(record)
+            self._out.emit(MemberChanged(record, None, "boot", self.me))
+            if record.state is MemberState.DEAD:
+                self._schedule_removal(record)

@@ -5,7 +5,7 @@
     ASKING --(address cleared)--> CHALLENGED --(process responded)--> PASSED
 
 A response from the original leads to REJECTED instead. Only PASSED is final, because any message can
-be lost, and the original can stop. The next claim of the process therefore repeats the check. The
+be lost, and the original can stop. The next record of the process therefore repeats the check. The
 earlier challenge or rejection stays valid until the repeated check has a result.
 """
 
@@ -32,7 +32,7 @@ class Phase(Enum):
 
 class Event(Enum):
     CLAIMED = auto()
-    """The new process has sent its claim."""
+    """The new process has sent its record."""
     ADDRESS_CLEARED = auto()
     """The new process has responded at the known address, or it needn't and the wait has ended."""
     ADDRESS_UNPROVEN = auto()

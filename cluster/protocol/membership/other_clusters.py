@@ -18,7 +18,7 @@ from cluster.protocol.effects import PutMeta, Records
 from cluster.protocol.membership.member_table import MemberTable
 from cluster.protocol.outbox import Outbox
 from cluster.util.undecodable import decode_or_none
-from cluster.values.members import LEFT, Address, Claim, NodeId
+from cluster.values.members import LEFT, Address, MemberRecord, NodeId
 from cluster.values.snapshot import OtherClusterNode, OtherClusterRelation
 
 _SAVED_KEY: Final = "other-clusters"
@@ -56,11 +56,11 @@ class OtherClusters:
 
     def _is_former_address(self, address: Address) -> bool:
         name = self._roster.name_by_address(address)
-        return name is not None and self._roster.claims[name].state is LEFT
+        return name is not None and self._roster.records[name].state is LEFT
 
-    def record(self, claim: Claim, cluster: str, relation: OtherClusterRelation) -> None:
+    def record(self, record: MemberRecord, cluster: str, relation: OtherClusterRelation) -> None:
         """Record that the node with this membership record belongs to another cluster."""
-        node = OtherClusterNode(claim.name, claim.gossip, claim.http_address, cluster, relation)
+        node = OtherClusterNode(record.name, record.gossip, record.http_address, cluster, relation)
         known = self._nodes.get((node.name, node.gossip))
         if known == node or (known is not None and relation == "seed"):
             return
@@ -70,9 +70,9 @@ class OtherClusters:
         self._save()
         self.on_recorded()
 
-    def on_member_alive(self, claim: Claim) -> None:
+    def on_member_alive(self, record: MemberRecord) -> None:
         """Remove the record of a node that is now a member of this node's cluster."""
-        if self._nodes.pop((claim.name, claim.gossip), None) is not None:
+        if self._nodes.pop((record.name, record.gossip), None) is not None:
             self._save()
 
     def on_joined(self, cluster: str) -> None:

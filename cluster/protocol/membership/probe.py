@@ -114,14 +114,14 @@ class Prober:
 
     def probe(self, target: NodeId) -> None:
         """Probe a member immediately, unless a probe of that member is already in progress."""
-        claim = self._members.claims.get(target)
-        if claim is None or target in self._running:
+        record = self._members.records.get(target)
+        if record is None or target in self._running:
             return
         self._number += 1
         number, now = self._number, self._out.now
-        probe = self._probes[number] = Probe(number, target, claim.epoch, now)
+        probe = self._probes[number] = Probe(number, target, record.epoch, now)
         self._running[target] = number
-        probe.cause = self._send_ping(number, target, claim.gossip)
+        probe.cause = self._send_ping(number, target, record.gossip)
         self._out.set_timer(("ping", str(number)), now + self._health.probe_timeout_us)
         self._out.set_timer(("probed", str(number)), now + self._probe_duration_us(target))
 
@@ -148,12 +148,12 @@ class Prober:
             self._out.set_timer(("probed", number), deadline)
 
     def _send_ping(self, ping_id: int, target: NodeId, address: Address) -> tuple[FactId, ...]:
-        claim = self._members.claims.get(target)
-        is_suspected = claim is not None and claim.state is not MemberState.ALIVE
-        claims = (claim,) if claim is not None and is_suspected and self._config.buddy else ()
+        record = self._members.records.get(target)
+        is_suspected = record is not None and record.state is not MemberState.ALIVE
+        records = (record,) if record is not None and is_suspected and self._config.buddy else ()
         ping = Ping(ping_id, target, self._members.disks.commits)
         return self._out.send(
-            target, address, "datagram", ping, claims=claims, piggyback_bytes=PIGGYBACK_BYTES_MAX
+            target, address, "datagram", ping, records=records, piggyback_bytes=PIGGYBACK_BYTES_MAX
         )
 
     # --- incoming messages and timeouts -------------------------------------------------------
@@ -197,7 +197,7 @@ class Prober:
             self._send_to_requester(proxied, Nack(proxied.number, proxied.target))
 
     def _send_to_requester(self, ping: IndirectPing, response: Ack | Nack) -> None:
-        if ping.requester in self._members.claims:
+        if ping.requester in self._members.records:
             address = self._members.address(ping.requester)
             self._out.send(ping.requester, address, "datagram", response, about=ping.target)
 
@@ -247,7 +247,7 @@ class Prober:
             self._out.cancel_timer(("probed", str(ping_id)))
             self.probe(probe.target)
             return
-        claim = self._members.claims[probe.target]
+        record = self._members.records[probe.target]
         helpers = [n for n in self._members.peers(MemberState.ALIVE) if n != probe.target]
         count = min(self._config.indirect_probes, len(helpers))
         selected = tuple(self._rng.sample(helpers, count))
@@ -263,7 +263,7 @@ class Prober:
                 helper,
                 self._members.address(helper),
                 "datagram",
-                PingReq(ping_id, probe.target, claim.gossip, self._config.nacks),
+                PingReq(ping_id, probe.target, record.gossip, self._config.nacks),
                 about=probe.target,
                 piggyback_bytes=PIGGYBACK_BYTES_MAX,
             )
@@ -276,8 +276,8 @@ class Prober:
         if probe is None:
             return
         self._remove_probe(probe)
-        claim = self._members.claims.get(probe.target)
-        if claim is None or claim.epoch != probe.epoch:
+        record = self._members.records.get(probe.target)
+        if record is None or record.epoch != probe.epoch:
             return
         if timer_lag_us > self._config.stall_us:
             self.probe(probe.target)

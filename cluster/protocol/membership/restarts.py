@@ -17,7 +17,7 @@ from collections import deque
 from typing import Final, NamedTuple
 
 from cluster.config import MS, SECOND
-from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.members import MemberRecord, MemberState, NodeId
 from cluster.values.snapshot import RepeatedRestarts
 
 RESTARTS_MIN: Final = 3
@@ -69,10 +69,10 @@ class _Member:
         ends_at = now + max(RESTART_WINDOW_US, 3 * longest_us)  # The series outlasts its loop.
         self.series = _Series(restarts, first_epoch, epoch, ends_at, 2 * longest_us)
 
-    def record_state(self, claim: Claim, now: int) -> None:
-        if self.run is None or claim.has_stopped or claim.state is MemberState.LEFT:
+    def record_state(self, record: MemberRecord, now: int) -> None:
+        if self.run is None or record.has_stopped or record.state is MemberState.LEFT:
             self.run = None
-        elif claim.state is MemberState.ALIVE:
+        elif record.state is MemberState.ALIVE:
             self.run = _Run(self.run.began)
         elif self.run.ended is None:
             self.run = _Run(self.run.began, now)
@@ -82,11 +82,11 @@ class RestartCounter:
     def __init__(self) -> None:
         self._members: dict[NodeId, _Member] = {}
 
-    def on_member_updated(self, claim: Claim, old: Claim, now: int) -> None:
-        if claim.epoch > old.epoch and not old.has_stopped:
-            self._members.setdefault(claim.name, _Member()).record_restart(claim.epoch, now)
-        if claim.name in self._members:
-            self._members[claim.name].record_state(claim, now)
+    def on_member_updated(self, record: MemberRecord, old: MemberRecord, now: int) -> None:
+        if record.epoch > old.epoch and not old.has_stopped:
+            self._members.setdefault(record.name, _Member()).record_restart(record.epoch, now)
+        if record.name in self._members:
+            self._members[record.name].record_state(record, now)
 
     def forget(self, name: NodeId) -> None:
         self._members.pop(name, None)

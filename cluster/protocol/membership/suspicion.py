@@ -33,7 +33,7 @@ from cluster.facts.node import (
 )
 from cluster.protocol.membership.member_table import MemberTable
 from cluster.protocol.outbox import Outbox
-from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.members import MemberRecord, MemberState, NodeId
 
 REFUSAL_VALID_US = 3 * SECOND
 """Time for which a refused connection counts as evidence of a crash, in microseconds."""
@@ -95,30 +95,30 @@ class Suspicions:
         self.reported_dead: dict[NodeId, tuple[int, int, int]] = {}
         """For each member, the precedence of the suspect record that stands for a peer's "dead"."""
 
-    def start_suspecting(self, claim: Claim) -> None:
+    def start_suspecting(self, record: MemberRecord) -> None:
         """Start suspecting a member of having failed, and set the timer for declaring it dead.
-        `claim` gives the member and its incarnation.
+        `record` gives the member and its incarnation.
         """
         now = self._out.now
-        accusers = {claim.accuser} if claim.accuser else set[NodeId]()
+        accusers = {record.accuser} if record.accuser else set[NodeId]()
         evidence: SuspicionEvidence = (
-            "refused" if self.recently_refused_connection(claim.name) else "silent"
+            "refused" if self.recently_refused_connection(record.name) else "silent"
         )
         suspicion = _Suspicion(now, accusers, evidence, 0)
         suspicion.deadline = now + self._timeout_us(suspicion)
-        self._active[claim.name] = suspicion
+        self._active[record.name] = suspicion
         raised = self._out.emit(
             SuspicionRaised(
-                claim.name,
-                claim.epoch,
-                claim.incarnation,
-                claim.accuser,
+                record.name,
+                record.epoch,
+                record.incarnation,
+                record.accuser,
                 suspicion.evidence,
                 suspicion.deadline,
             )
         )
         suspicion.cause = (raised.id,)
-        self._out.set_timer(("suspect", claim.name), suspicion.deadline)
+        self._out.set_timer(("suspect", record.name), suspicion.deadline)
 
     def causing_fact_ids(self, name: NodeId) -> tuple[FactId, ...]:
         """Return the ID of the event with which this node started to suspect a member. Return an
@@ -132,21 +132,21 @@ class Suspicions:
         if self._active.pop(name, None) is not None:
             self._out.cancel_timer(("suspect", name))
 
-    def try_add_confirmation(self, claim: Claim) -> bool:
+    def try_add_confirmation(self, record: MemberRecord) -> bool:
         """Record that another node suspects the same member. Return True if this confirmation is
         new and should be gossiped.
         """
-        suspicion = self._active.get(claim.name)
+        suspicion = self._active.get(record.name)
         if suspicion is None or self._config.suspicion == "fixed":
             return False
-        if claim.accuser in suspicion.accusers:
+        if record.accuser in suspicion.accusers:
             return False
         if len(suspicion.accusers) > self._config.suspicion_confirmations:
             return False
-        suspicion.accusers.add(claim.accuser)
-        self._shorten_deadline(claim.name, suspicion)
+        suspicion.accusers.add(record.accuser)
+        self._shorten_deadline(record.name, suspicion)
         count = len(suspicion.accusers) - 1
-        self._out.emit(SuspicionConfirmed(claim.name, claim.accuser, count, suspicion.deadline))
+        self._out.emit(SuspicionConfirmed(record.name, record.accuser, count, suspicion.deadline))
         return True
 
     def extend_deadline(self, name: NodeId, delay_us: int) -> None:

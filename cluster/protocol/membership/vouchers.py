@@ -22,7 +22,7 @@ from __future__ import annotations
 from cluster.protocol.membership.member_table import MemberTable
 from cluster.protocol.membership.option_votes import OptionVotes
 from cluster.protocol.messages import PushPull
-from cluster.values.members import LEFT, Claim, NodeId
+from cluster.values.members import LEFT, MemberRecord, NodeId
 
 
 class Vouchers:
@@ -33,19 +33,19 @@ class Vouchers:
         self._disks_at_boot: dict[NodeId, int] = {}
         self._rejecters: dict[NodeId, int] = {}
         """The known boot epoch of each member that has rejected this process."""
-        self._sender_claims: tuple[Claim, ...] = ()
+        self._sender_records: tuple[MemberRecord, ...] = ()
         """The member list of the peer whose push/pull is being processed."""
 
-    def record_saved_member(self, claim: Claim) -> None:
+    def record_saved_member(self, record: MemberRecord) -> None:
         """Record a member that this node knew before its restart."""
-        self._disks_at_boot[claim.name] = claim.disk
+        self._disks_at_boot[record.name] = record.disk
 
     def on_push_pull(self, view: PushPull) -> None:
-        self._sender_claims = view.rejecter_claims or view.claims
+        self._sender_records = view.rejecter_records or view.records
 
     def record_rejection(self, name: NodeId) -> None:
         """Record that a peer has forgotten this node, which withdraws its earlier acceptance."""
-        peer = self._roster.claims.get(name)
+        peer = self._roster.records.get(name)
         if peer is not None:
             self._rejecters[name] = peer.epoch
 
@@ -57,7 +57,7 @@ class Vouchers:
 
     def has_voucher(self) -> bool:
         """Return whether the push/pull that is being processed lists a voucher for this process."""
-        return any(map(self._is_voucher, self._sender_claims))
+        return any(map(self._is_voucher, self._sender_records))
 
     def _has_accepted(self, name: NodeId) -> bool:
         """Return whether a peer's latest process has sent an ordinary push/pull to this process, and
@@ -65,12 +65,12 @@ class Vouchers:
         """
         if self._options.options_of(name) is None:
             return False
-        return self._rejecters.get(name) != self._roster.claims[name].epoch
+        return self._rejecters.get(name) != self._roster.records[name].epoch
 
-    def _is_voucher(self, listed: Claim) -> bool:
+    def _is_voucher(self, listed: MemberRecord) -> bool:
         if not self._has_accepted(listed.name):
             return False
-        peer = self._roster.claims[listed.name]
+        peer = self._roster.records[listed.name]
         if listed.is_forcibly_removed:
             return listed.epoch == peer.epoch
         if listed.state is LEFT:

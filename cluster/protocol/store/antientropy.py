@@ -534,7 +534,7 @@ class AntiEntropy:
     # --- responder ----------------------------------------------------------------------------
 
     def _rejection_reason(self, request: TreeRoots | LeafKeys | LeafPush, sender: NodeId) -> str:
-        if sender not in self._members.claims:
+        if sender not in self._members.records:
             return "unknown node"
         if self._is_held_for(sender):  # A peer that has just restarted has no hold yet.
             return "anti-entropy is held"
@@ -605,5 +605,5 @@ class AntiEntropy:
         self._out.persist((), lambda error: None if error else self._respond(to, body))
 
     def _respond(self, to: NodeId, body: TreeLeaves | LeafRecords | ReplicaWritten) -> None:
-        if to in self._members.claims:
+        if to in self._members.records:
             self._members.send(to, body)

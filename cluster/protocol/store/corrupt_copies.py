@@ -24,7 +24,7 @@ from cluster.protocol.store.losses import Losses
 from cluster.protocol.store.placement import Placement
 from cluster.util.undecodable import decode_or_none
 from cluster.values.losses import DiskId, DiskIds
-from cluster.values.members import Claim
+from cluster.values.members import MemberRecord
 
 _RELIED_ON_KEY: Final = "relied-on"
 """Metadata key of the disks that might have the intact copies."""
@@ -61,14 +61,19 @@ class CorruptCopies:
         """Handle a corrupt record that a read has just found."""
         if not self._other_copies:
             return
-        claims = self._members.claims
-        disks = {(name, claims[name].disk) for name in self._members.roster.possible_holders()}
+        member_records = self._members.records
+        disks = {
+            (name, member_records[name].disk) for name in self._members.roster.possible_holders()
+        }
         self._update(partition, disks.union(self._erased_at, self.relied_on.get(partition, ())))
 
-    def on_member_updated(self, claim: Claim, old: Claim | None) -> None:
+    def on_member_updated(self, member_record: MemberRecord, old: MemberRecord | None) -> None:
         if old is not None and old.might_have_unique_writes:
             old_disk = old.name, old.disk
-            if claim.directory_epoch > (old.disk or old.epoch) and not claim.is_forcibly_removed:
+            if (
+                member_record.directory_epoch > (old.disk or old.epoch)
+                and not member_record.is_forcibly_removed
+            ):
                 self._erased_at[old_disk] = self._out.now
         for partition, disks in list(self.relied_on.items()):
             self._update(partition, disks)
@@ -108,8 +113,10 @@ class CorruptCopies:
 
     def _might_have_copy(self, disk: DiskId) -> bool:
         """Return whether a disk's data was neither handed over nor given up by an operator."""
-        claim = self._members.claims.get(disk[0])
-        if claim is None or claim.is_forcibly_removed:
+        member_record = self._members.records.get(disk[0])
+        if member_record is None or member_record.is_forcibly_removed:
             return False
-        is_current = claim.disk == disk[1]
-        return self._losses.is_erased(disk) or (is_current and claim.might_have_unique_writes)
+        is_current = member_record.disk == disk[1]
+        return self._losses.is_erased(disk) or (
+            is_current and member_record.might_have_unique_writes
+        )

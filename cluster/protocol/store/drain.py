@@ -11,7 +11,7 @@ polls every member of the new ring, and the drain is complete when all of these 
 - Each of its hints has been delivered or passed to another node.
 
 A node that stays announces the completion in its member record, so that its peers don't wait for it if
-it stops (`Claim.might_have_unique_writes`). A ring change, or a late write from a node with an older
+it stops (`MemberRecord.might_have_unique_writes`). A ring change, or a late write from a node with an older
 ring, reopens the drain. Such a node returns to the ring only after W owners have stored that the
 announcement is withdrawn. A read or a list is exact only if fewer than W other members are unreachable,
 so it reaches one of those owners. With fewer confirmations, the node could acknowledge writes with the
@@ -187,8 +187,10 @@ class Drain:
 
     def _count_owners_to_inform(self) -> int:
         """Return W, or the number of owners if that is lower. A removed owner can still return."""
-        claims = self._members.claims
-        removed = [name for name in self._members.removed_members() if not claims[name].draining]
+        member_records = self._members.records
+        removed = [
+            name for name in self._members.removed_members() if not member_records[name].draining
+        ]
         return min(self._config.data.write_quorum, len(self._members.ring_members()) + len(removed))
 
     def _ask_owners_before_undo(self) -> None:
@@ -241,13 +243,15 @@ class Drain:
         """Return the refusal of a leave or a drain, or None if enough members would remain. Members up
         to `worst_state` count as running.
         """
-        claims, architecture = self._members.claims, self._config.architecture
+        member_records, architecture = self._members.records, self._config.architecture
         reason = reason_to_stay(
             architecture.kind,
             architecture.founders,
             self._config.data.write_quorum,
             departing=(self._out.name,),
-            running=[n for n in self._members.ring_members() if claims[n].state <= worst_state],
+            running=[
+                n for n in self._members.ring_members() if member_records[n].state <= worst_state
+            ],
         )
         if not reason:
             return None
@@ -314,7 +318,7 @@ class Drain:
         if self._out.name in ring.members:
             return
         assignments = self._partitions_by_new_owner()
-        withdrawal = (self._members.own_claim,) if self._undo_requests else ()
+        withdrawal = (self._members.own_record,) if self._undo_requests else ()
         for name in ring.members:
             if not self._members.is_alive(name):
                 continue
@@ -323,7 +327,7 @@ class Drain:
             owner.number = self._number
             owner.asked = tuple(sorted(assignments.get(name, ())))
             poll = DrainAsk(owner.number, owner.asked, is_undo=bool(withdrawal))
-            self._out.send(name, self._members.address(name), "stream", poll, claims=withdrawal)
+            self._out.send(name, self._members.address(name), "stream", poll, records=withdrawal)
 
     def _partitions_by_new_owner(self) -> dict[NodeId, list[int]]:
         """Choose which node should fetch each of this node's remaining partitions. Return the
@@ -431,7 +435,7 @@ class Drain:
     # --- responding to other draining nodes ---------------------------------------------------
 
     def on_draining_peer_poll(self, request: DrainAsk, sender: NodeId) -> None:
-        if sender not in self._members.claims:
+        if sender not in self._members.records:
             return
         answer = DrainAnswer(
             request.number,
@@ -441,7 +445,7 @@ class Drain:
         )
 
         def send_answer(error: str) -> None:
-            if not error and sender in self._members.claims:
+            if not error and sender in self._members.records:
                 self._members.send(sender, answer)
 
         # A response that waits for a slow disk can be outdated by the next poll, so only an undo waits.

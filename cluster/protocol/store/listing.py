@@ -136,14 +136,14 @@ class KeyLister:
             handed_over=dict(self._handed_over),
             reaped=dict(self._reaped),
             hostnames={
-                name: claim.http_hostname
-                for name, claim in self._members.claims.items()
-                if claim.http_hostname
+                name: member_record.http_hostname
+                for name, member_record in self._members.records.items()
+                if member_record.http_hostname
             },
             drained=frozenset(
                 name
-                for name, claim in self._members.claims.items()
-                if claim.might_store_keys and not claim.might_have_unique_writes
+                for name, member_record in self._members.records.items()
+                if member_record.might_store_keys and not member_record.might_have_unique_writes
             ),
         )
 
@@ -160,9 +160,9 @@ class KeyLister:
         member that has left, so clients must not send their tokens there.
         """
         return {
-            name: "" if claim.state is LEFT else claim.http_address
-            for name, claim in self._members.claims.items()
-            if claim.might_store_keys
+            name: "" if member_record.state is LEFT else member_record.http_address
+            for name, member_record in self._members.records.items()
+            if member_record.might_store_keys
         }
 
     def _obstacle(self) -> str:

@@ -96,8 +96,8 @@ class Losses:
     def is_erased(self, holder: DiskId) -> bool:
         """Return whether a disk's member has returned without it, and without handing it over."""
         name, disk = holder
-        claim = self._members.claims.get(name)
-        return claim is not None and disk < claim.directory_epoch
+        member_record = self._members.records.get(name)
+        return member_record is not None and disk < member_record.directory_epoch
 
     def without_replacements(self, disks: set[DiskId]) -> set[DiskId]:
         """Omit the disks that have replaced an erased one of these. The replicas of a write are on
@@ -117,15 +117,19 @@ class Losses:
         handed_over = set(filter(self._was_handed_over, disks))
         if not handed_over:
             return disks
-        claims = self._members.claims
-        successors = ((name, claims[name].disk) for name in self._members.roster.possible_holders())
+        member_records = self._members.records
+        successors = (
+            (name, member_records[name].disk) for name in self._members.roster.possible_holders()
+        )
         return (disks - handed_over).union(successors)
 
     def _was_handed_over(self, holder: DiskId) -> bool:
         """Return whether a member handed over the data of this disk, left, and has returned since."""
         name, disk = holder
-        claim = self._members.claims.get(name)
-        return claim is not None and claim.directory_epoch <= disk < claim.disk
+        member_record = self._members.records.get(name)
+        return (
+            member_record is not None and member_record.directory_epoch <= disk < member_record.disk
+        )
 
     def status_rows(self) -> tuple[LostPartitions, ...]:
         """Return the open losses, grouped by their holders and state."""
@@ -139,12 +143,12 @@ class Losses:
         present, forgotten = len(loss.returned), 0
         awaited: list[NodeId] = []
         for name, disk in loss.outstanding:
-            claim = self._members.claims.get(name)
-            if claim is None or claim.disk != disk:
+            member_record = self._members.records.get(name)
+            if member_record is None or member_record.disk != disk:
                 continue
             if self._members.is_alive(name):
                 present += 1
-            elif claim.is_forcibly_removed:
+            elif member_record.is_forcibly_removed:
                 forgotten += 1
             else:
                 awaited.append(name)
@@ -222,8 +226,11 @@ class Losses:
         for loss in self._open_losses():
             if not former_masters.isdisjoint(loss.holders):
                 continue
-            claims = [self._members.claims.get(name) for name, _ in loss.holders]
-            if all(claim is not None and created_at_ms < claim.disk for claim in claims):
+            member_records = [self._members.records.get(name) for name, _ in loss.holders]
+            if all(
+                member_record is not None and created_at_ms < member_record.disk
+                for member_record in member_records
+            ):
                 refilled.append(replace(loss, returned=loss.holders))
         self._publish(refilled)
 
@@ -342,9 +349,9 @@ class Losses:
         """Keep the replaced disks of the open losses acceptable after a restart of all nodes."""
         awaited = {disk for loss in self._open_losses() for disk in loss.outstanding}
         for name, disk in sorted(awaited):
-            claim = self._members.claims.get(name)
-            if claim is not None and name != self._out.name:
-                self._must_save |= self._members.replaced.remember_awaited_disk(claim, disk)
+            member_record = self._members.records.get(name)
+            if member_record is not None and name != self._out.name:
+                self._must_save |= self._members.replaced.remember_awaited_disk(member_record, disk)
 
     def _schedule_tick(self) -> None:
         if not self._tick_scheduled:
@@ -353,8 +360,8 @@ class Losses:
             self._out.set_timer(("losses",), self._out.now + delay_us)
 
     def _is_forgotten(self, name: NodeId) -> bool:
-        claim = self._members.claims.get(name)
-        return claim is not None and claim.is_forcibly_removed
+        member_record = self._members.records.get(name)
+        return member_record is not None and member_record.is_forcibly_removed
 
     def _is_given_up(self, loss: Loss) -> bool:
         """Return whether an operator has forgotten the holders whose return would end a loss. They
@@ -367,12 +374,12 @@ class Losses:
     def _has_returned(self, loss: Loss, holder: DiskId) -> bool:
         """Return whether this node knows that a holder's data has reached the owners."""
         name, disk = holder
-        claim = self._members.claims.get(name)
-        if claim is None or claim.disk != disk:
+        member_record = self._members.records.get(name)
+        if member_record is None or member_record.disk != disk:
             return self._was_drained_earlier(holder)
         if name == self._out.name:
             return self._owners_have_own_data(loss)
-        return claim.has_left_drained
+        return member_record.has_left_drained
 
     def _was_drained_earlier(self, holder: DiskId) -> bool:
         """Return whether a disk that was handed over needs no place among the holders.

@@ -417,7 +417,7 @@ class OpenOperations:
             self.on_internal(reply_to.internal, response)
         elif not reply_to.node:
             self._out.reply(reply_to.request, response)
-        elif reply_to.node not in self._members.claims:
+        elif reply_to.node not in self._members.records:
             return
         elif reply_to.relayed:
             self._members.send(reply_to.node, Relayed(reply_to.number, response), traced=traced)

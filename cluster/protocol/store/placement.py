@@ -94,7 +94,7 @@ class Placement:
         """
         if self.ring.replicas >= self._out.config.ring.replicas:
             return self.ring.replicas
-        keepers = (claim.name for claim in off_ring_keepers(self._members))
+        keepers = (member_record.name for member_record in off_ring_keepers(self._members))
         return self._replicas_with((*keepers, *removed))
 
     def _replicas_with(self, former_members: Iterable[NodeId]) -> int:
@@ -107,8 +107,10 @@ class Placement:
         sides of a split compute the same owners, however long the split lasts. A draining member isn't
         in the ring of its own side either.
         """
-        claims = self._members.claims
-        removed = [name for name in self._members.removed_members() if not claims[name].draining]
+        member_records = self._members.records
+        removed = [
+            name for name in self._members.removed_members() if not member_records[name].draining
+        ]
         if not removed:
             return self.ring.owners[partition]
         return self._build_ring((*self._members.ring_members(), *removed)).owners[partition]
@@ -121,7 +123,7 @@ class Placement:
             return False
         names = self._members.ring_members()
         peers = self._members.peers(MemberState.DEAD)
-        if len(names) < 2 and not any(self._members.claims[name].draining for name in peers):
+        if len(names) < 2 and not any(self._members.records[name].draining for name in peers):
             return True
         return bool(names) and self._build_ring(names).digest != self.ring.digest
 

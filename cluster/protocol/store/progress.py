@@ -265,9 +265,9 @@ class SourceSelector:
 
         An owner counts if its disk is about as new as this node's disk, or newer.
         """
-        claims, owners = self._members.claims, self._placement.ring.owners[partition]
-        cutoff = self._members.own_claim.disk - DISK_REPLACEMENT_WINDOW_MS
-        return sum(name in claims and claims[name].disk > cutoff for name in owners)
+        member_records, owners = self._members.records, self._placement.ring.owners[partition]
+        cutoff = self._members.own_record.disk - DISK_REPLACEMENT_WINDOW_MS
+        return sum(name in member_records and member_records[name].disk > cutoff for name in owners)
 
     def unfetched_draining_nodes(self, transfer: PartitionTransfer) -> set[NodeId]:
         """Return the draining members whose data for this partition still has to be fetched.

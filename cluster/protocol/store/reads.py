@@ -29,7 +29,7 @@ If this process has known all of the unreachable members to be running, the read
 key and lists them, including members that returned too late to be queried. They might have accepted
 a write behind a network split. However, a split looks like a crash, and two crashes in a large
 cluster must not fail every read of a missing key. A member whose drain is complete doesn't count as
-unreachable in either case (`Claim.might_have_unique_writes`).
+unreachable in either case (`MemberRecord.might_have_unique_writes`).
 
 Both kinds of doubt end when the nodes or the data return, or when an operator forgets the nodes or
 accepts the loss. Writes continue meanwhile, and an earlier value that returns becomes a sibling.
@@ -329,8 +329,12 @@ class Reads:
 
     def _has_handed_over(self, name: NodeId) -> bool:
         """Return whether the owners have all writes of a member, which an outdated ring can still list."""
-        claim = self._members.claims.get(name)
-        return claim is not None and claim.draining and not claim.might_have_unique_writes
+        member_record = self._members.records.get(name)
+        return (
+            member_record is not None
+            and member_record.draining
+            and not member_record.might_have_unique_writes
+        )
 
     def speculation_delay(self) -> DurationUs:
         """Return how long a read waits before it sends a speculative request, in microseconds."""

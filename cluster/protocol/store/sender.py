@@ -124,8 +124,8 @@ class TransferSource:
 
     def on_requester_seen(self, name: NodeId, epoch: int) -> None:
         """Assume that a requester has a new disk if gossip hasn't described its process yet."""
-        claim = self._members.claims.get(name)
-        if claim is not None and claim.epoch < epoch:
+        member_record = self._members.records.get(name)
+        if member_record is not None and member_record.epoch < epoch:
             self.on_disk_replaced(name)
 
     def has_full_partition_for(self, partition: int, requester: NodeId) -> bool:
@@ -135,7 +135,7 @@ class TransferSource:
     def send_page(self, fetch: Fetch, requester: NodeId) -> None:
         """Send one page of a partition to the node that requested it."""
         ring = self._placement.ring
-        if requester not in self._members.claims:
+        if requester not in self._members.records:
             return
         partition = fetch.partition
         refused = ""
@@ -163,7 +163,7 @@ class TransferSource:
             is_complete,
             refused,
             total,
-            disk=self._members.own_claim.disk,
+            disk=self._members.own_record.disk,
             holders=() if refused else self.holders.of(partition),
             losses=self.losses_of(partition),
             is_damaged=self.might_lack_corrupt_write(partition),

@@ -1,7 +1,7 @@
 """The graceful stop of a process, which changes no membership and moves no key.
 
 The node declares itself dead, so its peers use fallback nodes at once, and never remove it from the
-ring. Only the node itself can be the accuser in such a record (`Claim.has_stopped`). It then rejects
+ring. Only the node itself can be the accuser in such a record (`MemberRecord.has_stopped`). It then rejects
 new requests, finishes the open ones, and hands its rooms to their next homes. A stop is never needed
 for safety, because every acknowledged write is already on disk. However, a room without checkpoints has
 its state only in memory, so the node continues for as long as its rooms keep moving.

@@ -69,7 +69,7 @@ from cluster.protocol.store.hints import Hints
 from cluster.protocol.store.operations import OpenOperations
 from cluster.protocol.store.placement import Placement
 from cluster.util.undecodable import decode_or_none
-from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.members import MemberRecord, MemberState, NodeId
 from cluster.values.replicas import Context
 
 RecordKey = tuple[int, bytes]
@@ -253,7 +253,7 @@ class Reaper:
         """
         self._out.set_timer(("reap",), self._out.now + self._config.period_us)
         self._reaped_keys.drop_expired()
-        if not member_may_have_data(self._members.own_claim):
+        if not member_may_have_data(self._members.own_record):
             return  # The members no longer ask this node, so its tombstones can be outdated.
         round_ = self._round
         if round_ is not None:
@@ -325,7 +325,9 @@ class Reaper:
     def _members_with_data(self) -> tuple[NodeId, ...]:
         """Return every known member whose disk might still contain data, including this node."""
         return tuple(
-            n for n, claim in sorted(self._members.claims.items()) if member_may_have_data(claim)
+            n
+            for n, member_record in sorted(self._members.records.items())
+            if member_may_have_data(member_record)
         )
 
     def _propose_removal(self, partition: int, tombstones: RecordPage) -> None:
@@ -387,7 +389,11 @@ class Reaper:
     def on_removal_proposal(self, proposal: ReapAsk, sender: NodeId) -> None:
         """Validate another node's proposal to remove tombstones, and respond to it."""
         is_valid = proposal.partition < self._placement.ring.partitions
-        if is_valid and sender in self._members.claims and len(proposal.rows) <= self._config.batch:
+        if (
+            is_valid
+            and sender in self._members.records
+            and len(proposal.rows) <= self._config.batch
+        ):
             self._vote_on_proposal(proposal, sender)
 
     def _vote_on_proposal(self, proposal: ReapAsk, proposer: NodeId) -> None:
@@ -455,10 +461,10 @@ class Reaper:
             self._out.persist((*writes, self._members.disks.to_disk_write()))
 
 
-def member_may_have_data(claim: Claim) -> bool:
+def member_may_have_data(member_record: MemberRecord) -> bool:
     """Return whether a member's disk might contain cluster data.
 
     A dead or removed member can return with all of its data, and so can a member that left without
     draining.
     """
-    return claim.state is not MemberState.LEFT or not claim.draining
+    return member_record.state is not MemberState.LEFT or not member_record.draining

@@ -65,7 +65,7 @@ from cluster.protocol.store.ring import Ring
 from cluster.protocol.store.sender import TransferSource
 from cluster.protocol.store.unread_holders import UnreadHolders
 from cluster.values.losses import DiskId, Loss
-from cluster.values.members import NOBODY, Claim, NodeId
+from cluster.values.members import NOBODY, MemberRecord, NodeId
 from cluster.values.snapshot import LostPartitions, TransferRow
 
 
@@ -348,27 +348,31 @@ class Transfers:
 
     def on_peer_filled(self, name: NodeId, epoch: int, digest: str) -> None:
         """Handle a member's report that it has finished its transfers for the ring `digest`."""
-        claim = self._members.claims.get(name)
-        if digest != self._placement.ring.digest or claim is None or claim.epoch != epoch:
+        member_record = self._members.records.get(name)
+        if (
+            digest != self._placement.ring.digest
+            or member_record is None
+            or member_record.epoch != epoch
+        ):
             return
         self.holders.mark_filled(name)
-        self.unread_holders.mark_returned((name, claim.disk))
-        self.corrupt_copies.on_peer_filled((name, claim.disk))
+        self.unread_holders.mark_returned((name, member_record.disk))
+        self.corrupt_copies.on_peer_filled((name, member_record.disk))
         if not self.receiving:
             self.holders.mark_filled(self._out.name)
 
-    def on_member_updated(self, claim: Claim, old: Claim | None) -> None:
+    def on_member_updated(self, member_record: MemberRecord, old: MemberRecord | None) -> None:
         """Update the holders of partitions after a change to a member's state or disk."""
-        self.holders.on_member_updated(claim)
+        self.holders.on_member_updated(member_record)
         self.unread_holders.review()
-        self.corrupt_copies.on_member_updated(claim, old)
-        if old is None or claim.disk <= (old.disk or old.epoch):
+        self.corrupt_copies.on_member_updated(member_record, old)
+        if old is None or member_record.disk <= (old.disk or old.epoch):
             return
-        self.source.on_disk_replaced(claim.name)
+        self.source.on_disk_replaced(member_record.name)
         if self._members.options.differs_from_cluster:
             return  # This node's ring doesn't show where the cluster stores its data.
         ring = self._placement.ring
-        if self._out.config.architecture.kind == "single" and claim.name in ring.members:
+        if self._out.config.architecture.kind == "single" and member_record.name in ring.members:
             # The only replica starts empty without a transfer.
             self.losses.record_empty_master((old.name, old.disk))
 
@@ -590,8 +594,8 @@ class Transfers:
         transfer.holders[sender] = page.holders
         if page.is_damaged:
             transfer.damaged_sources.add(sender)
-        if page.last and (claim := self._members.claims.get(sender)):
-            transfer.fetched_disks.add((sender, page.disk or claim.disk))
+        if page.last and (member_record := self._members.records.get(sender)):
+            transfer.fetched_disks.add((sender, page.disk or member_record.disk))
         old_progress = transfer.current_progress
         size = 0
         for key, versions in page.records:
@@ -725,13 +729,13 @@ class Transfers:
 
     def _record_empty_start(self, transfer: PartitionTransfer) -> None:
         """Record which holders were unavailable to a transfer that found no complete replica."""
-        own_disk = self._out.name, self._members.own_claim.disk
+        own_disk = self._out.name, self._members.own_record.disk
         holders = set(self.holders.of(transfer.partition)).union(*transfer.holders.values())
         if not transfer.holders and holders <= {own_disk}:
             # A new member that no source has answered doesn't know who had the partition.
             names = self._members.roster.possible_holders()
-            claims = (self._members.claims[name] for name in names)
-            holders = {(claim.name, claim.disk) for claim in claims}
+            member_records = (self._members.records[name] for name in names)
+            holders = {(member_record.name, member_record.disk) for member_record in member_records}
         unavailable = holders - transfer.fetched_disks - {own_disk}
         self.losses.record_empty_start(transfer.partition, unavailable)
 
@@ -767,10 +771,12 @@ class Transfers:
 
     def _read_disks(self, transfer: PartitionTransfer) -> set[DiskId]:
         """Return the disks whose data for the partition this node now has."""
-        claims = self._members.claims
-        read = {(self._out.name, self._members.own_claim.disk), *transfer.fetched_disks}
+        member_records = self._members.records
+        read = {(self._out.name, self._members.own_record.disk), *transfer.fetched_disks}
         # A restart keeps only the names of the merged sources.
-        return read.union((name, claims[name].disk) for name in transfer.merged if name in claims)
+        return read.union(
+            (name, member_records[name].disk) for name in transfer.merged if name in member_records
+        )
 
     def _record_unread_keepers(self, transfer: PartitionTransfer) -> bool:
         """Record a loss if members outside the ring might have the only remaining replica of a write.
@@ -780,7 +786,10 @@ class Transfers:
         if has_enough_sources or not self._placement.uses_fallbacks:
             return False
         read = self._read_disks(transfer)
-        keepers = {(claim.name, claim.disk) for claim in off_ring_keepers(self._members)} - read
+        keepers = {
+            (member_record.name, member_record.disk)
+            for member_record in off_ring_keepers(self._members)
+        } - read
         unread = self.losses.without_replacements(
             keepers.union(self.holders.of(transfer.partition), *transfer.holders.values()) - read
         )

@@ -85,7 +85,7 @@ class UnreadHolders:
     def _is_settled(self, holder: DiskId) -> bool:
         """Return whether a disk's data was handed over, or an operator has given it up."""
         name, disk = holder
-        claim = self._members.claims.get(name)
-        if claim is None or claim.is_forcibly_removed:
+        member_record = self._members.records.get(name)
+        if member_record is None or member_record.is_forcibly_removed:
             return True
-        return claim.has_left_drained and claim.disk == disk
+        return member_record.has_left_drained and member_record.disk == disk

@@ -76,10 +76,10 @@ def not_ready_reason(state: SnapshotTaken) -> str:
     A `masterless` node that knows no other member is ready, so that nodes can start one after
     another. Problems with room code are ignored, because the node still serves keys.
     """
-    own_claim = next(member.claim for member in state.members if member.claim.name == state.name)
-    if own_claim.state is MemberState.LEFT:
+    own_record = next(member.record for member in state.members if member.record.name == state.name)
+    if own_record.state is MemberState.LEFT:
         return "it has left the cluster"
-    if own_claim.has_stopped:
+    if own_record.has_stopped:
         return "it is stopping"
     if state.rejoin_wait:
         return state.rejoin_wait
@@ -103,8 +103,8 @@ def _reachable_members(state: SnapshotTaken) -> set[NodeId]:
     """Return the members that the node can send requests to, including the node itself."""
     blocked = {problem.peer for problem in state.path_problems if problem.kind == "tcp-blocked"}
     blocked.update(state.figures.availability.silent_peers if state.figures.availability else ())
-    claims = (member.claim for member in state.members)
-    running = {claim.name for claim in claims if claim.state <= MemberState.SUSPECT}
+    records = (member.record for member in state.members)
+    running = {record.name for record in records if record.state <= MemberState.SUSPECT}
     return (running - blocked) | {state.name}
 
 
@@ -112,7 +112,7 @@ def _quorum_error_message(state: SnapshotTaken) -> str:
     """Check that the node can reach enough members to serve reads or writes. Return an error
     message if it can reach neither quorum, or an empty string otherwise.
     """
-    members = sum(member.claim.state is not MemberState.LEFT for member in state.members)
+    members = sum(member.record.state is not MemberState.LEFT for member in state.members)
     reachable, quorum = len(_reachable_members(state)), min(state.read_quorum, state.write_quorum)
     if reachable >= min(quorum, members):
         return ""
@@ -142,9 +142,9 @@ def _is_on_ring(state: SnapshotTaken) -> bool:
     The result is false just after startup, before any partition transfer has begun.
     """
     departed = (MemberState.LEFT, MemberState.REMOVED)
-    claims = [member.claim for member in state.members]
+    records = [member.record for member in state.members]
     has_peers = any(
-        c.name != state.name and c.state not in departed and not c.draining for c in claims
+        c.name != state.name and c.state not in departed and not c.draining for c in records
     )
     members = state.ring.members
     return state.name in members and (len(members) > 1 or not has_peers)
@@ -257,9 +257,9 @@ class NodeMetrics:
 
     def _member_metrics(self) -> Iterator[Metric]:
         known = [
-            member.claim.state
+            member.record.state
             for member in self._state.members
-            if not member.claim.is_forcibly_removed
+            if not member.record.is_forcibly_removed
         ]
         states = {state.label: known.count(state) for state in MemberState}
         help_text = "Number of members in each state, according to this node."
@@ -273,7 +273,7 @@ class NodeMetrics:
     def _partition_metrics(self) -> Iterator[Metric]:
         state = self._state
         ring = state.ring
-        alive = {k.claim.name for k in state.members if k.claim.state is MemberState.ALIVE}
+        alive = {k.record.name for k in state.members if k.record.state is MemberState.ALIVE}
         up = [member in alive for member in ring.members]
         quorum = max(state.read_quorum, state.write_quorum)
         below_quorum = sum(sum(up[owner] for owner in owners) < quorum for owners in ring.owners)

@@ -49,10 +49,10 @@ class SentByteCounters:
         """Message type of the current group."""
         for item in packets:
             if type(item) is Packet:
-                if type(item.body) is kind and not item.traced and not item.claims:
+                if type(item.body) is kind and not item.traced and not item.records:
                     group.append(item)
                     continue
-                can_group = not (item.traced or item.claims)
+                can_group = not (item.traced or item.records)
                 kind = type(item.body) if can_group and type(item.body) in COMPOUNDED else None
                 if group:
                     frames.append(self._encode_group(group))

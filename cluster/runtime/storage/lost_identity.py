@@ -35,7 +35,7 @@ from cluster.runtime.storage.datadir import DATA_FILE, IDENTITY_FILE, NodeIdenti
 from cluster.runtime.storage.layout import decode_record, meta_key, strip_checksum
 
 _PARTITION_COUNTS: Final = tuple(1 << power for power in range(PARTITIONS_MAX.bit_length()))
-_NO_STATE: Final = SavedState(claims=(), ring=(), complete=())
+_NO_STATE: Final = SavedState(records=(), ring=(), complete=())
 
 
 class _Evidence(NamedTuple):
@@ -85,7 +85,7 @@ def _read_evidence(path: Path) -> _Evidence:
 
 def _check_name(path: Path, name: str, evidence: _Evidence) -> None:
     state = evidence.state
-    peers = {claim.name for claim in state.claims}
+    peers = {record.name for record in state.records}
     own_names = set(evidence.writer_names)
     # Under `single`, the ring has only the master, which an empty follower might not have met.
     if len(state.ring) > 1 or evidence.records_by_count:

@@ -85,7 +85,7 @@ from cluster.values.fault_state import FaultRefusedError
 from cluster.values.faults import LastingFault
 from cluster.values.hot_key import NO_CLIENTS, HotKey
 from cluster.values.key_requests import KeyRequest
-from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.members import MemberRecord, MemberState, NodeId
 
 STILL_REWINDING: Final = "a rewind is in progress; wait until it finishes"
 """The rejection message for a fault or a step that is requested while a rewind is in progress."""
@@ -474,13 +474,13 @@ def _seed_member_lists(world: World, nodes: list[str]) -> None:
     """Store the full member list on every node's disk, so that no node has to join."""
     epoch = START // EPOCH_US + 1
     hosts = sorted((world.host(name) for name in nodes), key=lambda host: host.name)
-    claims = tuple(
-        Claim(h.name, epoch, 0, MemberState.ALIVE, h.address, h.http_address) for h in hosts
+    records = tuple(
+        MemberRecord(h.name, epoch, 0, MemberState.ALIVE, h.address, h.http_address) for h in hosts
     )
-    members = tuple(claim.name for claim in claims)
+    members = tuple(record.name for record in records)
     all_partitions = tuple(range(world.config.ring.partitions))
     for index, host in enumerate(hosts):
-        memory = SavedState((*claims[:index], *claims[index + 1 :]), members, all_partitions)
+        memory = SavedState((*records[:index], *records[index + 1 :]), members, all_partitions)
         host.disk.epoch = epoch - 1
         host.disk.durable.metas[SAVED_STATE] = memory.to_bytes()
 

@@ -281,10 +281,10 @@ class Stepper:
         if (
             isinstance(probe, Probe)
             and isinstance(change, MemberChanged)
-            and (fact.node, change.claim.name) == (probe.sender, probe.target)
-            and change.claim.state != change.old
+            and (fact.node, change.record.name) == (probe.sender, probe.target)
+            and change.record.state != change.old
         ):
-            state = change.claim.state
+            state = change.record.state
             self._events.changes.append(
                 (fact.node, f"marked {probe.target} as {format_state(state)}")
             )

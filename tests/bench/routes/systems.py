@@ -120,7 +120,7 @@ class Masterless(MembershipOnly):
             url = f"http://{self.rig.host(node)}:7500/snapshot"
             with urlopen(HttpRequest(url, headers={"Accept": MESSAGE_PACK}), timeout=5) as response:
                 members = decode_fact(response.read()).payload.members
-            if [m.claim.state for m in members] != [MemberState.ALIVE] * len(self.rig.nodes):
+            if [m.record.state for m in members] != [MemberState.ALIVE] * len(self.rig.nodes):
                 return False
         return True
 

@@ -31,7 +31,7 @@ def test_writes_in_one_packet_are_applied_in_order() -> None:
     one, other = (put(EMPTY, {}, f"{n}.1.1", b"v", "text/plain", 5) for n in ("n2", "n3"))
     writes = tuple(ReplicaWrite(n, partition, KEY, v) for n, v in enumerate((one, other), 1))
     sent = next(packet for sender, _, packet in reversed(world.sent) if sender == "n2")
-    packet = replace(sent, traced=False, body=Compound(writes), claims=())
+    packet = replace(sent, traced=False, body=Compound(writes), records=())
     effects = world.node("n1").handle(
         PacketReceived(packet, Address("10.0.0.2:7000"), 1), world.now
     )

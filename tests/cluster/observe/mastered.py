@@ -74,8 +74,8 @@ class Court:
             for other in theirs:
                 teller.incarnation[other] = 1
                 for i, node in enumerate(mine):
-                    claim = teller.claim(other, ALIVE)
-                    teller.believe(node, HEALED + (60 + i * 30) * MS, claim, "pushpull", other)
+                    record = teller.member_record(other, ALIVE)
+                    teller.believe(node, HEALED + (60 + i * 30) * MS, record, "pushpull", other)
 
 
 @lru_cache(maxsize=1)
@@ -119,7 +119,10 @@ def _death(kind: ArchitectureName) -> tuple[Fact, ...]:
     teller = court.teller
     teller.kill(N1, KILLED)
     teller.succeeding = False
-    suspect, dead = teller.claim(N1, SUSPECT, "n2"), teller.claim(N1, DEAD_STATE, "n2")
+    suspect, dead = (
+        teller.member_record(N1, SUSPECT, "n2"),
+        teller.member_record(N1, DEAD_STATE, "n2"),
+    )
     others = [(0, "n2", ""), (62, "n3", "n2"), (84, "n4", "n2"), (120, "n5", "n3")]
     teller.spread(KILLED + 310 * MS, suspect, others)
     teller.spread(KILLED + 910 * MS, dead, others)

@@ -219,7 +219,7 @@ def _facts_missed() -> Moment:
 
 def _news_spreading() -> Moment:
     def leave(teller: Teller) -> None:
-        gone = teller.claim(N4, MemberState.LEFT)
+        gone = teller.member_record(N4, MemberState.LEFT)
         teller.say(N4, AT, MemberChanged(gone, ALIVE, "operator", N4))
         teller.spread(AT, gone, [(0, "n1", "n4"), (100, "n2", "n1"), (120, "n5", "n1")])
 
@@ -261,7 +261,9 @@ def _restart_unnoticed() -> Moment:
     teller = Teller()
     opening(teller, KILLED)
     teller.start(N4, KILLED)
-    teller.spread(KILLED, teller.claim(N4, ALIVE), [(0, n, "n4") for n in ("n1", "n2", "n3", "n5")])
+    teller.spread(
+        KILLED, teller.member_record(N4, ALIVE), [(0, n, "n4") for n in ("n1", "n2", "n3", "n5")]
+    )
     teller.meet_all(KILLED + 100 * MS)
     teller.beat(KILLED + 200 * MS, KILLED + 2 * SECOND)
     return fold(ClusterView(), teller.sorted()), KILLED + 2 * SECOND

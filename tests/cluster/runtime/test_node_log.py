@@ -15,13 +15,13 @@ from cluster.facts.node import MemberChanged
 from cluster.runtime import node_log
 from cluster.runtime.logger import LOG
 from cluster.runtime.node_log import BoundedLogFile
-from tests.cluster.protocol.membership.lone_node import claim
+from tests.cluster.protocol.membership.lone_node import member_record
 from tests.cluster.runtime.soon import soon
 
 
 def test_saved_member_is_not_logged_as_alive() -> None:
     def message(via) -> str:
-        payload = MemberChanged(claim("n2"), None, via, "n1")
+        payload = MemberChanged(member_record("n2"), None, via, "n1")
         return node_log._log_message_for_fact(Fact("n1", 1, 1, 0, 0, payload))
 
     assert message("gossip").startswith("n2 is alive")

@@ -60,14 +60,14 @@ def dead_accepted_from_push_pull() -> Generator[None]:
     honest = Membership.apply_peer_update
 
     def credulous(
-        self: Membership, claim: Any, via: Any, teller: Any, *evidence: Any, **options: Any
+        self: Membership, record: Any, via: Any, teller: Any, *evidence: Any, **options: Any
     ) -> None:
-        dead = via == "pushpull" and claim.state is MemberState.DEAD and claim.name != self.me
-        known = self.claims.get(claim.name)
-        if dead and (known is None or claim.precedence_key > known.precedence_key):
-            getattr(self, "_apply_update")(claim, via, teller)  # noqa: B009
+        dead = via == "pushpull" and record.state is MemberState.DEAD and record.name != self.me
+        known = self.records.get(record.name)
+        if dead and (known is None or record.precedence_key > known.precedence_key):
+            getattr(self, "_apply_update")(record, via, teller)  # noqa: B009
         else:
-            honest(self, claim, via, teller, *evidence, **options)
+            honest(self, record, via, teller, *evidence, **options)
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Membership, "apply_peer_update", credulous)

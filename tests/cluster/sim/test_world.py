@@ -164,7 +164,7 @@ def test_vanished_machine_is_detected_later_than_a_crashed_process(silent: bool)
     assert node is not None
 
     def dead() -> bool:
-        return node.members.claims[N3].state is MemberState.DEAD
+        return node.members.records[N3].state is MemberState.DEAD
 
     world.kill("n3", silent=silent)
     for number in range(20):  # These writes open TCP connections to n3.

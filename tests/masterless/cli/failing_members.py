@@ -23,7 +23,7 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import SnapshotTaken
 from cluster.runtime.clock import now
 from cluster.runtime.http_api.http_client import TLS
-from cluster.values.members import Claim, MemberState
+from cluster.values.members import MemberRecord, MemberState
 from cluster.values.snapshot import KnownMember
 from cluster.version import VERSION
 from tests.cluster.runtime.http_api.certificates import IP, Authority
@@ -158,10 +158,10 @@ def _snapshot(
 ) -> Fact:
     members = []
     for each, address in addresses.items():
-        claim = Claim(each, 1, 0, MemberState.ALIVE, "127.0.0.1:1", address)
+        record = MemberRecord(each, 1, 0, MemberState.ALIVE, "127.0.0.1:1", address)
         if each == "n2":
-            claim = msgspec.structs.replace(claim, http_hostname=hostname, state=state)
-        members.append(KnownMember(claim, now(), now()))
+            record = msgspec.structs.replace(record, http_hostname=hostname, state=state)
+        members.append(KnownMember(record, now(), now()))
     ring = table(tuple(addresses))
     identity = (name, 0, "demo", 1, "127.0.0.1:1", addresses[name], 1, 2, 2)
     payload = SnapshotTaken(*identity, tuple(members), ring, 0, (), (), (), False, version=VERSION)

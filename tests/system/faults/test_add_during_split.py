@@ -55,4 +55,4 @@ def test_real_nodes() -> None:
     with LocalCluster(5) as cluster:
         check_add_during_split(cluster, time.sleep)
         _, snapshot = asyncio.run(LocalApiClient(cluster.address("n1")).snapshot())
-    assert "n6" not in {member.claim.name for member in snapshot.members}
+    assert "n6" not in {member.record.name for member in snapshot.members}

@@ -229,7 +229,7 @@ class Clients:
                 _, snapshot = await client.snapshot()
             except HttpApiError:
                 return 0
-            return sum(known.claim.state is MemberState.ALIVE for known in snapshot.members)
+            return sum(known.record.state is MemberState.ALIVE for known in snapshot.members)
 
         return list(await asyncio.gather(*map(count, self.clients)))
 

@@ -138,9 +138,9 @@ class Stage:
         membership state to `state`, such as suspect or dead.
         """
         return [
-            (fact.node, fact.payload.claim.name)
+            (fact.node, fact.payload.record.name)
             for fact in self.facts
-            if isinstance(fact.payload, MemberChanged) and fact.payload.claim.state is state
+            if isinstance(fact.payload, MemberChanged) and fact.payload.record.state is state
         ]
 
     def outages(self) -> list[int]:

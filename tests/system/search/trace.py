@@ -72,7 +72,7 @@ def _describe_effect(effect: object) -> str:
 def _describe_fact(payload: object) -> str:
     match payload:
         case MemberChanged():
-            return f"{payload.claim.name} is {payload.claim.state.name.lower()}"
+            return f"{payload.record.name} is {payload.record.state.name.lower()}"
         case RingChanged():
             return f"the ring is {' '.join(payload.ring.members)}"
         case MasterChosen():

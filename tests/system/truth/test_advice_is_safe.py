@@ -171,7 +171,7 @@ def test_forgotten_node_has_not_returned_empty() -> None:
     observer = LateObserver(Schedule([("kill", "n3"), 4], nodes=4))
     observer.world.ask("n1", ForgetCommand(("n3",)), lambda _response: None)
     observer.play([2])
-    assert observer.world.host("n2").node.members.claims["n3"].is_forcibly_removed
+    assert observer.world.host("n2").node.members.records["n3"].is_forcibly_removed
     (incident,) = build_incidents_document(observer.failure_history(), observer.now).incidents
     assert not incident.returned_empty
 

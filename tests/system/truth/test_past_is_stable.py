@@ -74,7 +74,7 @@ def test_sides_are_unknown_if_an_unread_node_reached_both() -> None:
 
 def _accuses_n3(fact: Fact) -> bool:
     payload = fact.payload
-    if isinstance(payload, MemberChanged) and payload.claim.state is MemberState.ALIVE:
+    if isinstance(payload, MemberChanged) and payload.record.state is MemberState.ALIVE:
         return False
     return isinstance(payload, SnapshotTaken) or affected_member(payload) == "n3"
 

@@ -469,10 +469,10 @@ def symbol_colour_and_priority(scene: Scene, step: TraceStep) -> tuple[str, str,
             return glyphs.joining, "warn", 6
         case ProbeMissed():
             return glyphs.silent, "warn", 7
-        case MemberChanged(claim=claim):
-            if claim.state is MemberState.SUSPECT:
+        case MemberChanged(record=record):
+            if record.state is MemberState.SUSPECT:
                 return glyphs.suspect, "suspect", 8
-            if claim.state is MemberState.ALIVE:
+            if record.state is MemberState.ALIVE:
                 return glyphs.alive, "alive", 4
             return glyphs.dead, "dead", 8
         case SuspicionRaised() | SuspicionConfirmed():

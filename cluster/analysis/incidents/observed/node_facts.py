@@ -127,12 +127,14 @@ def _with_reporting_gaps(node: ObservedNode, fact: Fact) -> ObservedNode:
 
 
 def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> ObservedNode:
-    peers = [member for member in payload.members if member.claim.name != fact.node]
+    peers = [member for member in payload.members if member.record.name != fact.node]
     opinions: dict[NodeId, PeerStatus] = {}
     for peer in peers:
-        claim, old = peer.claim, node.opinions.get(peer.claim.name)
-        new = PeerStatus(member_state(claim), claim.epoch, peer.since or fact.at, 0, claim.accuser)
-        opinions[claim.name] = old if old is not None and old[:2] == new[:2] else new
+        record, old = peer.record, node.opinions.get(peer.record.name)
+        new = PeerStatus(
+            member_state(record), record.epoch, peer.since or fact.at, 0, record.accuser
+        )
+        opinions[record.name] = old if old is not None and old[:2] == new[:2] else new
     is_fixed = payload.architecture in ("single", "primary")
     elects = payload.architecture in ELECTING and payload.engine_info is None
     return replace(
@@ -147,7 +149,7 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
         links=node.links.after_snapshot(payload.links) if payload.links else node.links,
         opinions=opinions,
         accused=accused_in(opinions),
-        last_heard={peer.claim.name: peer.last_contact for peer in peers},
+        last_heard={peer.record.name: peer.last_contact for peer in peers},
         hints={depth.target: depth.count for depth in payload.hints},
         pending_partitions=len(payload.receiving),
         ring=payload.ring.digest,

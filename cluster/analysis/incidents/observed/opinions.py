@@ -11,7 +11,7 @@ from cluster.analysis.incidents.observed.faults import ActiveFault
 from cluster.analysis.incidents.observed.node import MissedProbe, ObservedNode, PeerStatus
 from cluster.facts.envelope import Fact, Payload
 from cluster.facts.node import MemberChanged, ProbeMissed, SuspicionConfirmed, SuspicionRaised
-from cluster.values.members import Claim, MemberState, NodeId, is_announced_stop
+from cluster.values.members import MemberRecord, MemberState, NodeId, is_announced_stop
 
 AFTERMATH_US: Final = 1_000_000
 """Microseconds after a member's return in which an earlier probe can still raise a suspicion. The
@@ -27,11 +27,11 @@ def apply_member_update(
     node: ObservedNode, fact: Fact, payload: MemberChanged | SuspicionRaised | SuspicionConfirmed
 ) -> ObservedNode:
     match payload:
-        case MemberChanged(claim=claim):
-            if claim.name == fact.node:
-                return replace(node, departed=claim.state is MemberState.LEFT)
-            name = claim.name
-            new = PeerStatus(member_state(claim), claim.epoch, fact.at, 0, claim.accuser)
+        case MemberChanged(record=record):
+            if record.name == fact.node:
+                return replace(node, departed=record.state is MemberState.LEFT)
+            name = record.name
+            new = PeerStatus(member_state(record), record.epoch, fact.at, 0, record.accuser)
         case SuspicionRaised():
             name = payload.subject
             epoch, due, accuser = payload.subject_epoch, payload.deadline, payload.accuser
@@ -74,13 +74,13 @@ def apply_missed_probe(
     return replace(node, missed={**node.missed, target: misses[-MISSES_MAX:]}, links=links)
 
 
-def member_state(claim: Claim) -> MemberState:
+def member_state(record: MemberRecord) -> MemberState:
     """Return the state of the member that a membership record describes.
 
     If an operator declared the member permanently lost, the result is `REMOVED`, because the member
     didn't leave gracefully.
     """
-    return MemberState.REMOVED if claim.is_forcibly_removed else claim.state
+    return MemberState.REMOVED if record.is_forcibly_removed else record.state
 
 
 def affected_member(payload: Payload) -> NodeId | None:
@@ -88,8 +88,8 @@ def affected_member(payload: Payload) -> NodeId | None:
     Return None for other events.
     """
     match payload:
-        case MemberChanged(claim=claim):
-            return claim.name
+        case MemberChanged(record=record):
+            return record.name
         case SuspicionRaised(subject=subject) | SuspicionConfirmed(subject=subject):
             return subject
         case _:

@@ -158,7 +158,7 @@ def _measure_pause(cluster: ExperimentCluster, seed: int) -> PauseResult:
 
     world.persist_watchers.append(on_disk_write)
     recorder = SuspicionRecorder(world)
-    before = cluster.node(STOPPED).members.own_claim.incarnation
+    before = cluster.node(STOPPED).members.own_record.incarnation
     stopped_at = world.now
     world.pause(STOPPED)
     cluster.log_step(f"{STOPPED} is paused")
@@ -180,7 +180,7 @@ def _measure_pause(cluster: ExperimentCluster, seed: int) -> PauseResult:
         suspected_by=recorder.count_suspecting_nodes(STOPPED),
         dead_at=len(dead),
         dead_after_us=min(dead) - stopped_at if dead else 0,
-        incarnations=cluster.node(STOPPED).members.own_claim.incarnation - before,
+        incarnations=cluster.node(STOPPED).members.own_record.incarnation - before,
         ring_changes=recorder.ring_changes,
         moved=moved,
         copies=copies,

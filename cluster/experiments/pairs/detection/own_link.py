@@ -182,7 +182,7 @@ def _measure_broken_link(
 
 
 def _sum_incarnations(cluster: ExperimentCluster) -> int:
-    return sum(cluster.node(end).members.own_claim.incarnation for end in ENDS)
+    return sum(cluster.node(end).members.own_record.incarnation for end in ENDS)
 
 
 OWN_LINK: Final = ExperimentDefinition(

@@ -264,7 +264,7 @@ def _has_other_cause(scope: Scope, state: DraftState, fact: Fact) -> bool:
     """Return whether a fact is an opinion of a stopped node, which a split doesn't explain."""
     if scope.id.kind != "split" or not isinstance(fact.payload, MemberChanged):
         return False
-    return state.node(fact.payload.claim.name).process == "gone"
+    return state.node(fact.payload.record.name).process == "gone"
 
 
 def _ran_at_end(episode: Episode, name: NodeId) -> bool:
@@ -396,13 +396,13 @@ def join_or_drain_in(state: DraftState, fact: Fact) -> EpisodeId | None:
             return None
         return EpisodeId("drain", fact.node, fact.at)
     assert isinstance(payload, MemberChanged)
-    name, observer = payload.claim.name, state.node(fact.node)
+    name, observer = payload.record.name, state.node(fact.node)
     if name == fact.node or payload.via == "boot" or state.incident_log.open_for(name):
         return None
-    if payload.claim.state is MemberState.LEFT:
-        is_leaving = payload.old is MemberState.ALIVE and not payload.claim.is_forcibly_removed
+    if payload.record.state is MemberState.LEFT:
+        is_leaving = payload.old is MemberState.ALIVE and not payload.record.is_forcibly_removed
         return EpisodeId("drain", name, fact.at) if is_leaving else None
-    if payload.claim.state is not MemberState.ALIVE or payload.old not in (None, MemberState.LEFT):
+    if payload.record.state is not MemberState.ALIVE or payload.old not in (None, MemberState.LEFT):
         return None
     started_at = state.node(name).started_at
     is_new = not started_at or fact.at - started_at < _FORMATION_US or payload.old is not None

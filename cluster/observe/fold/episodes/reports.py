@@ -101,10 +101,10 @@ def _membership_reports(fact: Fact, payload: _MembershipPayload, scope: Scope) -
         case ProbeMissed(target=target):
             if scope.concerns(node, target):
                 yield Report("missed probe", node, at, target, helpers=payload.asked)
-        case MemberChanged(claim=claim):
-            if payload.via != "boot" and scope.concerns(node, claim.name):
+        case MemberChanged(record=record):
+            if payload.via != "boot" and scope.concerns(node, record.name):
                 teller = informant(node, payload.reporter)
-                yield Report(_STATE_KINDS[claim.state], node, at, teller, claim.name)
+                yield Report(_STATE_KINDS[record.state], node, at, teller, record.name)
         case SuspicionRefuted():
             if scope.id.subject in (node, NOBODY):
                 yield Report("refuted", node, at)

@@ -122,7 +122,7 @@ def test_earliest_death_declaration_counts_even_if_it_arrives_last() -> None:
     deaths = [
         fact
         for fact in reported
-        if isinstance(fact.payload, MemberChanged) and fact.payload.claim.state is DEAD_STATE
+        if isinstance(fact.payload, MemberChanged) and fact.payload.record.state is DEAD_STATE
     ]
     in_order = only(reported)
     late = [fact for fact in reported if fact is not deaths[0]]
@@ -303,14 +303,16 @@ def test_one_view_stage_of_a_returned_member_excludes_its_downtime(
         teller.kill(N4, AT)
         for at, state in ((AT + SECOND, DEAD_STATE), (off, MemberState.REMOVED)):
             for node in others:
-                teller.believe(node, at, teller.claim(N4, state, "n2"), "timer")
+                teller.believe(node, at, teller.member_record(N4, state, "n2"), "timer")
         teller.beat(off + 250 * MS, returned)
         teller.start(N4, returned)
         # The peers report n4 as alive before the local cluster (`Lab`) reports that n4's process
         # has started. The first report comes from n1.
         for node in others:
-            teller.believe(node, returned + 20 * MS, teller.claim(N4, ALIVE), "pushpull", N4)
-            teller.believe(N4, returned + 140 * MS, teller.claim(node, ALIVE), "boot")
+            teller.believe(
+                node, returned + 20 * MS, teller.member_record(N4, ALIVE), "pushpull", N4
+            )
+            teller.believe(N4, returned + 140 * MS, teller.member_record(node, ALIVE), "boot")
             if node == "n1":
                 teller.pulse(node, returned + 20 * MS, 250 * MS)
         teller.beat(returned + 250 * MS, returned + 5 * SECOND)
@@ -337,14 +339,14 @@ def test_false_alarm_ends_when_its_hints_are_delivered() -> None:
         teller.say(LAB, AT, FaultInjected("pause", N4))
         teller.say(LAB, AT, ProcessObserved(N4, "paused", 4104, Address("")))
         teller.down.add(N4)
-        teller.spread(AT + 400 * MS, teller.claim(N4, SUSPECT, "n2"), [(0, "n2", "")])
+        teller.spread(AT + 400 * MS, teller.member_record(N4, SUSPECT, "n2"), [(0, "n2", "")])
         teller.keep_hints(n2, N4, AT + 500 * MS, 7)
         teller.beat(AT + 500 * MS, AT + SECOND)
         teller.down.discard(N4)
         teller.say(LAB, AT + SECOND, FaultHealed("pause", N4))
         teller.say(LAB, AT + SECOND, ProcessObserved(N4, "running", 4104, Address("")))
         teller.incarnation[N4] = 1
-        teller.spread(AT + 1_050 * MS, teller.claim(N4, ALIVE), [(0, "n2", "n4")])
+        teller.spread(AT + 1_050 * MS, teller.member_record(N4, ALIVE), [(0, "n2", "n4")])
         teller.beat(AT + 1_250 * MS, AT + 1_500 * MS)
         teller.give_back(n2, N4, AT + 1_600 * MS, 7)
         teller.beat(AT + 1_750 * MS, AT + 3 * SECOND)
@@ -377,7 +379,7 @@ def test_undetected_pause_closes_shortly_after_the_node_resumes() -> None:
 
 def test_graceful_leave_is_not_an_incident() -> None:
     def leave(teller: Teller) -> None:
-        left = teller.claim(N4, MemberState.LEFT)
+        left = teller.member_record(N4, MemberState.LEFT)
         teller.say(N4, AT, MemberChanged(left, ALIVE, "operator", N4))
         teller.say(N4, AT + 300 * MS, NodeStopped("told to leave"))
         teller.spread(AT + 20 * MS, left, [(0, "n1", "n4"), (50, "n2", "n1"), (70, "n5", "n1")])
@@ -401,7 +403,7 @@ def test_incident_without_a_lab_begins_at_the_last_sign_of_life() -> None:
         teller.down.add(N4)
         teller.deaf[N4] = AT
         teller.beat(AT, AT + 750 * MS)
-        suspect = teller.claim(N4, SUSPECT, "n2")
+        suspect = teller.member_record(N4, SUSPECT, "n2")
         teller.spread(AT + 800 * MS, suspect, [(0, "n2", ""), (50, "n1", "n2")])
 
     incident = only(lively(fall_silent))
@@ -416,7 +418,7 @@ def test_member_that_is_dead_when_observation_starts_has_an_open_incident() -> N
     teller.down.add(N4)
     for name in ("n1", "n2", "n3", "n5"):
         node = NodeId(name)
-        teller.beliefs[node][N4] = teller.claim(N4, DEAD_STATE, "n2")
+        teller.beliefs[node][N4] = teller.member_record(N4, DEAD_STATE, "n2")
         teller.since[node, N4] = START + 3 * SECOND
     late = [NodeId(n) for n in ("n1", "n2", "n3", "n5")]
     teller.facts.clear()
@@ -435,9 +437,11 @@ def test_two_failures_have_separate_incidents() -> None:
     def two(teller: Teller) -> None:
         teller.kill(N4, AT)
         teller.kill(NodeId("n2"), AT + 300 * MS)
-        suspect = [teller.claim(n, SUSPECT, "n1") for n in (N4, NodeId("n2"))]
-        for claim in suspect:
-            teller.spread(AT + 800 * MS, claim, [(0, "n1", ""), (40, "n3", "n1"), (80, "n5", "n3")])
+        suspect = [teller.member_record(n, SUSPECT, "n1") for n in (N4, NodeId("n2"))]
+        for record in suspect:
+            teller.spread(
+                AT + 800 * MS, record, [(0, "n1", ""), (40, "n3", "n1"), (80, "n5", "n3")]
+            )
 
     book = incident_log_of(lively(two))
     assert [i.subject for i in book.incidents] == ["n4", "n2"]
@@ -452,13 +456,13 @@ def test_stale_view_of_a_restarted_node_does_not_mark_another_node_as_back() -> 
             teller.kill(subject, AT)
             for state, at in ((SUSPECT, AT + 500 * MS), (DEAD_STATE, AT + SECOND)):
                 for node in others:
-                    teller.believe(node, at, teller.claim(subject, state, "n1"), "timer")
+                    teller.believe(node, at, teller.member_record(subject, state, "n1"), "timer")
         teller.beat(AT + SECOND, AT + 2 * SECOND)
         teller.start(n2, AT + 2 * SECOND)
-        remembered = teller.claim(N4, ALIVE)
+        remembered = teller.member_record(N4, ALIVE)
         teller.believe(n2, AT + 2_200 * MS, remembered, "boot")
         teller.beat(AT + 2_250 * MS, AT + 2_500 * MS)
-        teller.believe(n2, AT + 2_500 * MS, teller.claim(N4, DEAD_STATE, "n1"), "pushpull")
+        teller.believe(n2, AT + 2_500 * MS, teller.member_record(N4, DEAD_STATE, "n1"), "pushpull")
         teller.beat(AT + 2_500 * MS, AT + 3 * SECOND)
 
     book = incident_log_of(fact for fact in lively(two) if fact.node != LAB)
@@ -485,8 +489,8 @@ def test_suspicions_of_an_isolated_node_open_no_incidents() -> None:
         teller.say(LAB, AT, FaultInjected("isolate", N4))
         for name in ("n1", "n2", "n3", "n5"):
             node = NodeId(name)
-            teller.believe(N4, AT + 400 * MS, teller.claim(node, SUSPECT, "n4"), "probe")
-            teller.believe(node, AT + 420 * MS, teller.claim(N4, SUSPECT, node), "probe")
+            teller.believe(N4, AT + 400 * MS, teller.member_record(node, SUSPECT, "n4"), "probe")
+            teller.believe(node, AT + 420 * MS, teller.member_record(N4, SUSPECT, node), "probe")
 
     assert [i.subject for i in incident_log_of(lively(isolate)).incidents] == [N4]
 
@@ -501,10 +505,10 @@ def test_accusation_from_the_minority_side_opens_no_incident() -> None:
     last = next(f for f in reversed(facts) if f.node == n3)
     belief = next(
         f.payload for f in facts if f.node == "n1" and isinstance(f.payload, MemberChanged)
-        and f.payload.claim.name == N4 and f.payload.claim.state is DEAD_STATE
+        and f.payload.record.name == N4 and f.payload.record.state is DEAD_STATE
     )  # fmt: skip
-    assert belief.claim.accuser == "n1"
-    hearsay = MemberChanged(replace(belief.claim, state=SUSPECT), ALIVE, "pushpull", NodeId("n1"))
+    assert belief.record.accuser == "n1"
+    hearsay = MemberChanged(replace(belief.record, state=SUSPECT), ALIVE, "pushpull", NodeId("n1"))
     reported = replace(last, seq=last.seq + 1, at=end + 100 * MS, payload=hearsay)
     assert [i.subjects for i in incident_log_of([*facts, reported]).incidents] == [("n1", "n2")]
 

@@ -42,7 +42,7 @@ from tests.cluster.node.masters.scripted_voter import (
     tick,
     vote,
 )
-from tests.cluster.protocol.membership.lone_node import EPOCH, claim
+from tests.cluster.protocol.membership.lone_node import EPOCH, member_record
 from tests.support.scripted import (
     ALIVE,
     DEAD,
@@ -71,8 +71,8 @@ def is_elected(node: ScriptedNode) -> bool:
 
 def check_disk(node: ScriptedNode, *peers: NodeId) -> None:
     for peer in peers:
-        concerns = move_token(node.members.own_claim)
-        node.receive(peer, PushPull((claim(peer),), answer=True, concerns=concerns))
+        concerns = move_token(node.members.own_record)
+        node.receive(peer, PushPull((member_record(peer),), answer=True, concerns=concerns))
 
 
 def test_voter_supports_one_candidate_per_term_even_across_a_restart():

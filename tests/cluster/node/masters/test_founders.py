@@ -22,7 +22,7 @@ def test_newcomer_with_other_founders_halts_and_joins_once_corrected(
     cluster.start("n3")
     cluster.wait(1)
     assert cluster.halt_kind("n3") == "founders-differ"
-    assert "n3" not in cluster.node("n1").members.claims
+    assert "n3" not in cluster.node("n1").members.records
     assert cluster.voting("n1").conflicts == ("n3",)
     cluster.configure("n3", THREE)
     cluster.start("n3")
@@ -77,7 +77,7 @@ def test_member_that_joined_unchecked_neither_follows_nor_votes(
     cluster.configure("n3", FIVE)
     cluster.start("n3")
     cluster.wait(2)
-    assert "n3" in cluster.node("n1").members.claims
+    assert "n3" in cluster.node("n1").members.records
     assert not cluster.rule("n3").master
     assert cluster.voting("n3").conflicts == ("n1",)
     cluster.world.kill("n1")

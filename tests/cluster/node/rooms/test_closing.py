@@ -38,7 +38,7 @@ KEEPS: tuple[Durability, ...] = ("checkpoint", "heir", "memory")
 def with_open_room(size: int = 3, keep: Durability = "checkpoint", config=DEMO) -> Show:
     """Return a cluster whose room has one player, ada."""
     world = World(size, config=config)
-    world.until(lambda: len(world.node("n1").members.claims) == size and world.agreed(), 20)
+    world.until(lambda: len(world.node("n1").members.records) == size and world.agreed(), 20)
     show = Show(world)
     show.open("n1", ROOM, keep)
     show.answer("n1", ROOM, "ada")

@@ -21,7 +21,7 @@ CRASH = {"crash": {}}
 
 def with_heir_room(config: Config = DEMO) -> tuple[Show, str]:
     world = World(4, config=config)
-    world.until(lambda: len(world.node("n1").members.claims) == 4 and world.agreed(), 20)
+    world.until(lambda: len(world.node("n1").members.records) == 4 and world.agreed(), 20)
     show = Show(world)
     show.open("n1", ROOM, "heir")
     return show, show.runner(ROOM)

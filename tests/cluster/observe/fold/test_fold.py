@@ -109,8 +109,8 @@ def test_node_row_reflects_the_reports_of_its_node() -> None:
 
 
 def test_nodes_are_sorted_in_natural_order() -> None:
-    claims = [replace(CLAIM, name=NodeId(f"n{i}")) for i in (10, 9, 2)]
-    view = view_after(*(MemberChanged(c, None, "gossip", N1) for c in claims))
+    records = [replace(CLAIM, name=NodeId(f"n{i}")) for i in (10, 9, 2)]
+    view = view_after(*(MemberChanged(c, None, "gossip", N1) for c in records))
     assert list(view.nodes) == ["n1", "n2", "n9", "n10"]
 
 
@@ -341,7 +341,7 @@ def test_disagreement_has_the_same_times_if_the_facts_arrive_out_of_order() -> N
         index
         for index, each in enumerate(facts)
         if isinstance(change := each.payload, MemberChanged)
-        and (change.claim.name, change.claim.state) == (N4, MemberState.DEAD)
+        and (change.record.name, change.record.state) == (N4, MemberState.DEAD)
     ]
     reports = [facts[index] for index in deaths]
     facts = [each for index, each in enumerate(facts) if index not in deaths]

@@ -72,8 +72,8 @@ def test_recovery_is_unaudited_until_writes_are_read_back() -> None:
 
 def removed(teller: Teller, name: NodeId, at: int) -> None:
     others = [n for n in teller.names if n not in (name, *teller.down)]
-    claim = teller.claim(name, MemberState.REMOVED, others[0])
-    teller.spread(at, claim, [(i, n, "") for i, n in enumerate(others)])
+    record = teller.member_record(name, MemberState.REMOVED, others[0])
+    teller.spread(at, record, [(i, n, "") for i, n in enumerate(others)])
 
 
 @pytest.mark.slow

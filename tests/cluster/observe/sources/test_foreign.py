@@ -75,7 +75,7 @@ def test_later_poll_produces_only_changes() -> None:
     assert differ.diff(look(1.25, {})) == []
     facts = differ.diff(look(1.5, {"n1": {"n3": DEAD}}))
     changes = [fact.payload for fact in facts if isinstance(fact.payload, MemberChanged)]
-    assert [(c.claim.name, c.claim.state, c.old) for c in changes] == [("n3", DEAD, ALIVE)]
+    assert [(c.record.name, c.record.state, c.old) for c in changes] == [("n3", DEAD, ALIVE)]
 
 
 def test_silent_node_is_reported_once() -> None:

@@ -28,7 +28,7 @@ from cluster.observe.sources import live
 from cluster.observe.sources.live import SILENCE_S, LiveSource
 from cluster.observe.view.model import LAB, OBSERVER
 from cluster.runtime.http_api.http_client import HANGS, REFUSES, TOKEN_FILE
-from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.members import Address, MemberRecord, MemberState, NodeId
 from cluster.values.observer.request_failures import RequestFailure
 from cluster.values.snapshot import KnownMember, OperationRates
 from cluster.version import VERSION
@@ -79,8 +79,8 @@ class Window:
         self.seq += 1
         return Fact(self.name, self.epoch, self.seq, self.seq, self.seq, payload)
 
-    def claim(self) -> Claim:
-        return Claim(
+    def record(self) -> MemberRecord:
+        return MemberRecord(
             self.name, self.epoch, 0, MemberState.ALIVE, Address("127.0.0.1:9"), self.address
         )
 
@@ -108,10 +108,10 @@ class Window:
         return socket
 
     def _snapshot(self) -> SnapshotTaken:
-        members = [KnownMember(self.claim(), 1, 0)]
+        members = [KnownMember(self.record(), 1, 0)]
         for name, window in self.known:
-            claim = Claim(name, 7, 0, MemberState.ALIVE, Address("127.0.0.1:9"), window)
-            members.append(KnownMember(claim, 1, 1))
+            record = MemberRecord(name, 7, 0, MemberState.ALIVE, Address("127.0.0.1:9"), window)
+            members.append(KnownMember(record, 1, 1))
         return SnapshotTaken(
             self.name, 0, "demo", 1, Address("h:1"), self.address, 1, 2, 2, tuple(members),
             table((N1, N2)), 0, (), (), (), False, version=VERSION,
@@ -185,7 +185,7 @@ async def test_other_nodes_are_discovered_from_the_snapshot() -> None:
 async def test_a_member_that_comes_later_is_followed_too() -> None:
     async with windows(N1, N3) as (one, three), following(one.address) as source:
         await until(source, from_node(N1, SnapshotTaken))
-        await one.say(MemberChanged(three.claim(), None, "gossip", N2))
+        await one.say(MemberChanged(three.record(), None, "gossip", N2))
         await until(source, from_node(N3, SnapshotTaken))
 
 
@@ -206,8 +206,8 @@ async def test_lost_connection_is_reported_and_resumed_after_the_last_fact() -> 
 
 def move(old: Window, new: Window) -> MemberChanged:
     """Return the report that the process behind `old` now listens at the address of `new`."""
-    claim = msgspec.structs.replace(old.claim(), incarnation=1, http_address=new.address)
-    return MemberChanged(claim, MemberState.ALIVE, "gossip", old.name)
+    record = msgspec.structs.replace(old.record(), incarnation=1, http_address=new.address)
+    return MemberChanged(record, MemberState.ALIVE, "gossip", old.name)
 
 
 def open_addresses(source: LiveSource) -> dict[NodeId | None, Address]:
@@ -229,7 +229,7 @@ async def test_moved_node_is_resumed_at_its_new_address(is_closed: bool) -> None
             await until(source, from_node(N2, SnapshotTaken))
             if is_closed:
                 await old.close()
-            outdated = MemberChanged(old.claim(), MemberState.ALIVE, "gossip", N3)
+            outdated = MemberChanged(old.record(), MemberState.ALIVE, "gossip", N3)
             await one.say(move(old, new), outdated)
             await report_for(6, one, new)
             assert open_addresses(source) == {N1: one.address, N2: new.address}
@@ -323,7 +323,7 @@ async def test_failure_and_recovery_of_new_connections_are_reported(
         try:
             facts = await until(source, from_node(OBSERVER, HttpConnectionProbed))
             assert HttpConnectionProbed(N2, REFUSES) in [fact.payload for fact in facts]
-            await one.say(MemberChanged(two.claim(), None, "gossip", N2))
+            await one.say(MemberChanged(two.record(), None, "gossip", N2))
             facts = await until(source, from_node(OBSERVER, HttpConnectionProbed))
             assert HttpConnectionProbed(N2) in [fact.payload for fact in facts]
         finally:
@@ -351,7 +351,7 @@ async def test_exit_of_a_hung_node_is_reported_after_it_was_declared_dead(
         source.start()
         try:
             await until(source, from_node(OBSERVER, HttpConnectionProbed))
-            dead = msgspec.structs.replace(two.claim(), state=MemberState.DEAD)
+            dead = msgspec.structs.replace(two.record(), state=MemberState.DEAD)
             await one.say(MemberChanged(dead, MemberState.ALIVE, "gossip", N1))
             await until(source, from_node(N1, MemberChanged))
             failures[two.address] = REFUSES
@@ -377,12 +377,12 @@ async def test_a_node_that_is_dead_before_its_first_probe_is_reported_as_hung(
         source.start()
         try:
             await until(source, from_node(N1, SnapshotTaken))
-            dead = msgspec.structs.replace(two.claim(), state=MemberState.DEAD)
+            dead = msgspec.structs.replace(two.record(), state=MemberState.DEAD)
             await one.say(MemberChanged(dead, None, "gossip", N1))
             facts = await until(source, from_node(OBSERVER, HttpConnectionProbed))
             assert HttpConnectionProbed(N2, HANGS) in [fact.payload for fact in facts]
             failures[two.address] = later
-            await one.say(MemberChanged(two.claim(), MemberState.DEAD, "gossip", N1))
+            await one.say(MemberChanged(two.record(), MemberState.DEAD, "gossip", N1))
             facts = await until(source, from_node(OBSERVER, HttpConnectionProbed))
             assert HttpConnectionProbed(N2, later) in [fact.payload for fact in facts]
         finally:
@@ -390,8 +390,8 @@ async def test_a_node_that_is_dead_before_its_first_probe_is_reported_as_hung(
 
 
 def test_loopback_address_of_a_remote_node_is_not_probed() -> None:
-    def told(gossip: str, window: str) -> Claim:
-        return Claim(N1, 7, 0, MemberState.ALIVE, Address(gossip), Address(window))
+    def told(gossip: str, window: str) -> MemberRecord:
+        return MemberRecord(N1, 7, 0, MemberState.ALIVE, Address(gossip), Address(window))
 
     assert live.has_usable_http_address(told("127.0.0.1:1", "127.0.0.1:2"))
     assert live.has_usable_http_address(told("10.0.0.1:1", "10.0.0.1:2"))

@@ -16,7 +16,7 @@ from cluster.client.network.hostnames import (
 )
 from cluster.client.network.tls import CERTIFICATE_HAS_EXPIRED
 from cluster.observe.sources.node_certificates import CertificateWatcher, WatchedNode
-from tests.cluster.protocol.membership.lone_node import claim
+from tests.cluster.protocol.membership.lone_node import member_record
 
 OWN, GIVEN = "10.0.0.2:7500", "balancer:7500"
 EXPIRED = ssl.SSLCertVerificationError()
@@ -33,7 +33,7 @@ async def failures_after(*rounds: dict, connected: str | None) -> list[str]:
                 if results[address] is not None:
                     raise results[address]
 
-    node = WatchedNode(claim("n2"), OWN, connected)
+    node = WatchedNode(member_record("n2"), OWN, connected)
     watcher = CertificateWatcher(lambda: [node], request, facts.append)
     results = {}
     for each in rounds:

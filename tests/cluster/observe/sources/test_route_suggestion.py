@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.observe.sources.routed import check_route_to_members
-from cluster.values.members import ALIVE, Claim
+from cluster.values.members import ALIVE, MemberRecord
 
 FIRST = "a.example:7501"
 
@@ -17,6 +17,9 @@ FIRST = "a.example:7501"
     ],
 )
 def test_host_that_is_read_directly_needs_no_tunnel(second, read_directly, codes) -> None:
-    members = [Claim("n1", 1, 0, ALIVE, "", FIRST), Claim("n2", 1, 0, ALIVE, "", second)]
+    members = [
+        MemberRecord("n1", 1, 0, ALIVE, "", FIRST),
+        MemberRecord("n2", 1, 0, ALIVE, "", second),
+    ]
     findings = check_route_to_members(None, members, {"n1"}, read_directly)
     assert [finding.code for finding in findings] == codes

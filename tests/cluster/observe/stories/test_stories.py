@@ -107,7 +107,7 @@ def test_accusation_includes_the_probe_suspicions_and_gossip() -> None:
     assert payloads(about, ProbeMissed)
     assert payloads(about, SuspicionRaised)
     learned = {s.fact.node for s in about.steps if isinstance(s.fact.payload, MemberChanged)
-               and s.fact.payload.claim.state is MemberState.DEAD}  # fmt: skip
+               and s.fact.payload.record.state is MemberState.DEAD}  # fmt: skip
     assert len(learned) == 4
     assert "4" in figures(summarize_trace(about, seen).text)
 

@@ -38,7 +38,7 @@ def back_with_hints() -> Teller:
     fall(teller)
     mourn(teller, KILLED + 750 * STORY_MS, STARTED)
     teller.start(N4, STARTED)
-    alive = teller.claim(N4, MemberState.ALIVE)
+    alive = teller.member_record(N4, MemberState.ALIVE)
     steps = [(0, "n1", "n4"), (57, "n3", "n4"), (88, "n2", "n1"), (139, "n5", "n3")]
     teller.spread(STARTED + 260 * STORY_MS, alive, steps, "pushpull")
     teller.beat(STARTED + 250 * STORY_MS, AGAIN)
@@ -97,10 +97,10 @@ def test_second_death_opens_an_incident_from_the_suspicion() -> None:
     teller.deaf[N4] = AGAIN
     teller.down.add(N4)
     everybody = [(0, "n2", ""), (50, "n1", "n2"), (80, "n5", "n2"), (120, "n3", "n1")]
-    teller.spread(AGAIN + 100 * STORY_MS, teller.claim(N4, SUSPECT, "n2"), everybody)
+    teller.spread(AGAIN + 100 * STORY_MS, teller.member_record(N4, SUSPECT, "n2"), everybody)
     teller.beat(AGAIN, AGAIN + 500 * STORY_MS)
     assert len(booked(teller.sorted()).incidents) == heard, "a suspicion may pass"
-    teller.spread(AGAIN + 900 * STORY_MS, teller.claim(N4, DEAD_STATE, "n2"), everybody)
+    teller.spread(AGAIN + 900 * STORY_MS, teller.member_record(N4, DEAD_STATE, "n2"), everybody)
     teller.beat(AGAIN + 500 * STORY_MS, AGAIN + 2_000 * STORY_MS)
     first, second = booked(teller.sorted()).incidents
     assert first.interrupted
@@ -121,7 +121,7 @@ def test_restart_that_the_node_forgot_is_not_an_interrupted_recovery() -> None:
     teller.deaf[N4] = later
     teller.down.add(N4)
     everybody = [(0, "n2", ""), (50, "n1", "n2"), (80, "n5", "n2"), (120, "n3", "n1")]
-    teller.spread(later + 900 * STORY_MS, teller.claim(N4, DEAD_STATE, "n2"), everybody)
+    teller.spread(later + 900 * STORY_MS, teller.member_record(N4, DEAD_STATE, "n2"), everybody)
     between = {f.epoch for f in teller.sorted() if f.node == N4 and f.at >= STARTED}
     lost = [
         f

@@ -33,7 +33,7 @@ def test_return_is_measured_from_the_first_report_of_the_new_process() -> None:
 
     before = len(teller.facts)
     teller.start(N4, SPOKE)
-    alive = teller.claim(N4, MemberState.ALIVE)
+    alive = teller.member_record(N4, MemberState.ALIVE)
     steps = [(0, "n1", "n4"), (57, "n3", "n4"), (88, "n2", "n1"), (91, "n5", "n3")]
     teller.spread(SPOKE + 200 * MS, alive, steps, "pushpull")
     teller.beat(SPOKE + 250 * MS, SPOKE + SECOND)

@@ -12,21 +12,21 @@ from cluster.protocol.effects import Effect, Emit, Send
 from cluster.protocol.inputs import Booted, PacketReceived, TimerFired
 from cluster.protocol.messages import PROTOCOL, Ack, Gossip, Nack, Packet, Ping, PingReq, PushPull
 from cluster.sim.disk import Disk
-from cluster.values.members import NOBODY, Address, Claim, MemberState, NodeId
+from cluster.values.members import NOBODY, Address, MemberRecord, MemberState, NodeId
 from tests.support.world import START
 
 ALIVE = MemberState.ALIVE
 EPOCH = 1_000
 
 
-def claim(
+def member_record(
     name: str,
     state: MemberState = ALIVE,
     incarnation: int = 0,
     accuser: NodeId = NOBODY,
     epoch: int = EPOCH,
-) -> Claim:
-    return Claim(
+) -> MemberRecord:
+    return MemberRecord(
         NodeId(name),
         epoch,
         incarnation,
@@ -38,9 +38,11 @@ def claim(
 
 
 def packet(
-    sender: str, body: Ack | Gossip | Nack | Ping | PingReq | PushPull, *claims: Claim
+    sender: str, body: Ack | Gossip | Nack | Ping | PingReq | PushPull, *records: MemberRecord
 ) -> Packet:
-    return Packet("masterless", NodeId(sender), EPOCH, 1, 0, False, body, claims, protocol=PROTOCOL)
+    return Packet(
+        "masterless", NodeId(sender), EPOCH, 1, 0, False, body, records, protocol=PROTOCOL
+    )
 
 
 class Lone:
@@ -58,7 +60,7 @@ class Lone:
             Random(1),
         )
         self.node.handle(Booted((), 1), self.now)
-        self.hear(packet(peers[0], Gossip(), *(claim(p) for p in peers)))
+        self.hear(packet(peers[0], Gossip(), *(member_record(p) for p in peers)))
 
     def hear(self, heard: Packet) -> list[Effect]:
         source = Address(f"10.0.0.{heard.sender[1:]}:7000")
@@ -68,8 +70,8 @@ class Lone:
     def fire(self, *timer: str, late_us: int = 0) -> list[Effect]:
         return self.node.handle(TimerFired(timer, self.now - late_us), self.now)
 
-    def belief(self, name: str) -> Claim:
-        return self.node.members.claims[NodeId(name)]
+    def belief(self, name: str) -> MemberRecord:
+        return self.node.members.records[NodeId(name)]
 
 
 def sends(effects: list[Effect]) -> list[tuple[str, str]]:

@@ -103,7 +103,7 @@ class ClonedCluster(Mastered):
         """Return whether all peers have the process of this host as alive."""
         views = [self.node(peer).members for peer in self.peers]
         return host.node is not None and all(
-            view.is_alive(self.name) and view.claims[self.name].epoch == host.disk.epoch
+            view.is_alive(self.name) and view.records[self.name].epoch == host.disk.epoch
             for view in views
         )
 

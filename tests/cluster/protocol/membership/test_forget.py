@@ -22,7 +22,7 @@ from cluster.protocol.records.versions import EMPTY
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.disk import Disk
 from cluster.values.members import MemberState, NodeId
-from tests.cluster.protocol.membership.lone_node import Lone, claim, packet
+from tests.cluster.protocol.membership.lone_node import Lone, member_record, packet
 from tests.support.world import World
 
 
@@ -205,10 +205,12 @@ def test_only_an_unheard_suspect_that_a_peer_calls_dead_can_be_forgotten(
     one = Lone("n2", "n3")
     if has_heard:
         one.hear(packet("n3", Gossip()))
-    members = PushPull((claim("n2"), claim("n3", reported)), answer=True, partitions=64)
+    members = PushPull(
+        (member_record("n2"), member_record("n3", reported)), answer=True, partitions=64
+    )
     one.hear(packet("n2", members))
     assert one.belief("n3").state is MemberState.SUSPECT
-    one.hear(packet("n2", Gossip(), claim("n3", MemberState.LEFT, accuser=NodeId("n2"))))
+    one.hear(packet("n2", Gossip(), member_record("n3", MemberState.LEFT, accuser=NodeId("n2"))))
     is_accepted = reported is MemberState.DEAD and not has_heard
     assert one.belief("n3").is_forcibly_removed == is_accepted
 
@@ -241,7 +243,7 @@ def test_number_of_forgotten_members_is_bounded(monkeypatch: pytest.MonkeyPatch)
     world.until(world.agreed, 10, "one view")
     world.run(3)
     for node in world.live():
-        assert sorted(node.members.claims) == ["n1", "n10", "n11", "n2", "n3", "n9"]
+        assert sorted(node.members.records) == ["n1", "n10", "n11", "n2", "n3", "n9"]
     assert len({node.members.digest() for node in world.live()}) == 1
 
 
@@ -252,17 +254,17 @@ def test_full_member_table_replaces_members_that_have_left(
     one = Lone("n2", "n3", "n4", "n5")
 
     def met(name: str) -> bool:
-        one.hear(packet("n2", Gossip(), claim(name)))
-        return NodeId(name) in one.node.members.claims
+        one.hear(packet("n2", Gossip(), member_record(name)))
+        return NodeId(name) in one.node.members.records
 
     assert not met("n6")
-    one.hear(packet("n2", Gossip(), replace(claim("n3", MemberState.LEFT), draining=True)))
-    one.hear(packet("n2", Gossip(), claim("n4", MemberState.LEFT)))
+    one.hear(packet("n2", Gossip(), replace(member_record("n3", MemberState.LEFT), draining=True)))
+    one.hear(packet("n2", Gossip(), member_record("n4", MemberState.LEFT)))
     assert not met("n6"), "somebody may not have heard yet that n3 has left"
     one.now += membership.LEFT_RETENTION_US
     assert met("n6")
     assert not met("n7"), "n4 may still hold what nobody else has"
-    assert NodeId("n3") not in one.node.members.claims
+    assert NodeId("n3") not in one.node.members.records
 
 
 @pytest.mark.slow
@@ -272,7 +274,7 @@ def test_node_that_crashes_right_after_its_first_start_can_restart() -> None:
     """
     world = formed(3)
     world.start("n4", ("n1",))
-    world.until(lambda: "n4" in world.node("n1").members.claims, 1, "n1 to meet n4")
+    world.until(lambda: "n4" in world.node("n1").members.records, 1, "n1 to meet n4")
     host = world.hosts[NodeId("n4")]
     world.kill("n4")
     epoch, host.disk = host.disk.epoch, Disk()

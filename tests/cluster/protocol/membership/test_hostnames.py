@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from cluster.protocol.membership.gossip_queue import max_encoded_size
 from cluster.runtime.network.names import hostname_of
-from cluster.values.members import Claim
-from tests.cluster.protocol.membership.lone_node import EPOCH, claim
+from cluster.values.members import MemberRecord
+from tests.cluster.protocol.membership.lone_node import EPOCH, member_record
 from tests.support.scripted import ALIVE, B, ScriptedNode
 
 LONGEST = ".".join(["a" * 63] * 3 + ["a" * 61])
@@ -19,7 +19,7 @@ def test_restarted_member_does_not_inherit_its_former_hostname() -> None:
     node = ScriptedNode()
     node.mark(B, ALIVE, http_hostname="b.example")
     node.mark(B, ALIVE, epoch=EPOCH + 1, http_hostname="")
-    assert (node.members.claims[B].epoch, node.members.claims[B].http_hostname) == (EPOCH + 1, "")
+    assert (node.members.records[B].epoch, node.members.records[B].http_hostname) == (EPOCH + 1, "")
 
 
 @pytest.mark.parametrize(
@@ -36,7 +36,7 @@ def test_restarted_member_does_not_inherit_its_former_hostname() -> None:
 )
 def test_node_advertises_only_a_hostname_that_its_peers_can_decode(address, hostname) -> None:
     assert hostname_of(address) == hostname
-    record = replace(claim(B), http_hostname=hostname)
+    record = replace(member_record(B), http_hostname=hostname)
     encoded = msgspec.msgpack.encode(record)
-    assert msgspec.msgpack.decode(encoded, type=Claim) == record
+    assert msgspec.msgpack.decode(encoded, type=MemberRecord) == record
     assert len(encoded) <= max_encoded_size(record)

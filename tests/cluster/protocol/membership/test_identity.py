@@ -22,7 +22,7 @@ from cluster.protocol.messages import PROTOCOL, Gossip, Packet, Ping, PushPull
 from cluster.sim.disk import Disk
 from cluster.sim.simulator import World
 from cluster.values.members import Address, MemberState, NodeId
-from tests.cluster.protocol.membership.lone_node import EPOCH, Lone, claim, packet
+from tests.cluster.protocol.membership.lone_node import EPOCH, Lone, member_record, packet
 from tests.cluster.sim.host_faults import reuse_address
 
 A, B = ("a1", "a2", "a3"), ("b1", "b2", "b3")
@@ -47,7 +47,7 @@ def view(world: World, name: str) -> set[str]:
     """Return the members that a node considers alive."""
     node = world.host(name).node
     assert node is not None, f"{name} ended"
-    return {n for n, c in node.members.claims.items() if c.state is MemberState.ALIVE}
+    return {n for n, c in node.members.records.items() if c.state is MemberState.ALIVE}
 
 
 def whole(world: World, names: tuple[str, ...]) -> bool:
@@ -236,13 +236,13 @@ def test_joining_two_clusters_keeps_the_older_identity() -> None:
 
 def test_process_superseded_by_a_later_epoch_is_notified_and_halts() -> None:
     one, twin = Lone("n2"), Lone("n1")
-    later = claim("n2", epoch=EPOCH + 5)
+    later = member_record("n2", epoch=EPOCH + 5)
     one.hear(packet("n3", Gossip(), later))
     # An outdated process of n2 sends a ping. Instead of an ack, n1 responds with the membership
     # record of the process that has replaced it.
     (sent,) = [e for e in one.hear(packet("n2", Ping(1, NodeId("n1")))) if isinstance(e, Send)]
-    assert (sent.address, sent.packet.claims) == (Address("10.0.0.2:7000"), (later,))
-    ours = claim("n1", epoch=EPOCH + 5)
+    assert (sent.address, sent.packet.records) == (Address("10.0.0.2:7000"), (later,))
+    ours = member_record("n1", epoch=EPOCH + 5)
     (end,) = [e for e in twin.hear(packet("n1", Gossip(), ours)) if isinstance(e, Halt)]
     assert end.failed
     assert end.kind == "name-taken"
@@ -251,13 +251,13 @@ def test_process_superseded_by_a_later_epoch_is_notified_and_halts() -> None:
 
 def test_node_with_a_different_partition_count_is_rejected_and_halts() -> None:
     member = Lone("n2")
-    claims = (claim("n4"),)
+    records = (member_record("n4"),)
     asks = Packet(
-        "masterless", NodeId("n4"), EPOCH, 1, 0, False, PushPull(claims, False, True, partitions=32),
+        "masterless", NodeId("n4"), EPOCH, 1, 0, False, PushPull(records, False, True, partitions=32),
         (), "1fresh-4", protocol=PROTOCOL)  # fmt: skip
     place = Address("10.0.0.4:7000")
     effects = member.node.handle(PacketReceived(asks, place, 100), member.now)
-    assert NodeId("n4") not in member.node.members.claims
+    assert NodeId("n4") not in member.node.members.records
     (answer,) = (e.packet for e in effects if isinstance(e, Send) and e.address == place)
 
     config = replace(DEMO, ring=replace(DEMO.ring, partitions=32))

@@ -14,7 +14,7 @@ from cluster.protocol.inputs import LinkClosed, ProcessMeasured
 from cluster.protocol.membership.suspicion import suspicion_timeout_us
 from cluster.protocol.messages import Ack, Gossip, Nack, Ping, PingReq
 from cluster.values.members import Address, MemberState, NodeId
-from tests.cluster.protocol.membership.lone_node import Lone, claim, facts, packet, sends
+from tests.cluster.protocol.membership.lone_node import Lone, facts, member_record, packet, sends
 
 ALIVE, SUSPECT = MemberState.ALIVE, MemberState.SUSPECT
 SWIM = DEMO.membership
@@ -119,7 +119,7 @@ def test_successful_probe_lowers_the_score_but_not_below_zero() -> None:
 
 def test_refuting_a_suspicion_raises_the_score() -> None:
     one = Lone("n2")
-    effects = one.hear(packet("n2", Gossip(), claim("n1", SUSPECT, accuser=NodeId("n2"))))
+    effects = one.hear(packet("n2", Gossip(), member_record("n1", SUSPECT, accuser=NodeId("n2"))))
     assert health(effects) == [HealthChanged(0, 1, "refuted")]
 
 
@@ -188,7 +188,7 @@ def test_lost_link_triggers_a_probe_but_never_a_state_change(reason: str) -> Non
 
 def test_fixed_suspicion_timeout_ignores_confirmations() -> None:
     one = Lone("n2", "n3", "n4", "n5", config=tuned(suspicion="fixed"))
-    suspect = claim("n5", SUSPECT, accuser=NodeId("n2"))
+    suspect = member_record("n5", SUSPECT, accuser=NodeId("n2"))
     effects = one.hear(packet("n2", Gossip(), suspect))
     raised = next(f for f in facts(effects) if isinstance(f, SuspicionRaised))
     assert raised.deadline == one.now + SWIM.suspicion_min_us
@@ -198,11 +198,11 @@ def test_fixed_suspicion_timeout_ignores_confirmations() -> None:
 
 def test_ping_omits_the_suspicion_without_the_buddy_system() -> None:
     one = Lone("n2", config=tuned(buddy=False, retransmit_mult=0))
-    one.hear(packet("n3", Gossip(), claim("n2", SUSPECT, accuser=NodeId("n3"))))
+    one.hear(packet("n3", Gossip(), member_record("n2", SUSPECT, accuser=NodeId("n3"))))
     one.fire("gossip")
     ping = next(e for e in one.fire("probe") if isinstance(e, Send))
     assert isinstance(ping.packet.body, Ping)
-    assert ping.packet.claims == ()
+    assert ping.packet.records == ()
 
 
 @pytest.mark.parametrize(("members", "least", "most"), [(10, 4, 24), (100, 8, 48), (1000, 12, 72)])

@@ -8,9 +8,9 @@ from cluster.node.node import SAVED_STATE
 from cluster.protocol.effects import PutMeta
 from cluster.protocol.messages import PutRequest
 from cluster.runtime.network.names import build_advertised_addresses
-from tests.support.scripted import KEY, LEFT, A, B, ScriptedNode, claim
+from tests.support.scripted import KEY, LEFT, A, B, ScriptedNode, member_record
 
-OWN, OTHER = claim(A).gossip, claim(B).gossip
+OWN, OTHER = member_record(A).gossip, member_record(B).gossip
 ONE_REPLICA = {"ring": {"replicas": 1}, "data": {"read_quorum": 1, "write_quorum": 1}}
 
 

@@ -19,7 +19,7 @@ from cluster.protocol.membership.moves import move_token
 from cluster.protocol.messages import Gossip, Ping, PushPull
 from cluster.values.losses import Loss
 from cluster.values.members import NodeId
-from tests.cluster.protocol.membership.lone_node import EPOCH, claim
+from tests.cluster.protocol.membership.lone_node import EPOCH, member_record
 from tests.support.scripted import (
     ALIVE,
     DEAD,
@@ -69,25 +69,29 @@ def test_node_that_has_left_no_longer_takes_part():
     node = ScriptedNode()
     node.mark(B, DEAD)
     node.members.leave()
-    departure = node.members.own_claim
+    departure = node.members.own_record
     node.mark(A, SUSPECT)
-    node.handle(DnsChanged((), claim(STRANGER).gossip, departure.http_address))
+    node.handle(DnsChanged((), member_record(STRANGER).gossip, departure.http_address))
     for timer in (("probe",), ("push-pull",), ("reconnect",), ("evict", B)):
         node.fire(*timer)
     assert node.recipients(object) == []
-    assert (node.members.own_claim, node.members.state(B)) == (departure, DEAD)
+    assert (node.members.own_record, node.members.state(B)) == (departure, DEAD)
 
 
 def test_unchanged_addresses_are_not_announced():
     node = ScriptedNode()
-    own = node.members.own_claim
+    own = node.members.own_record
     node.handle(DnsChanged((), own.gossip, own.http_address))
-    assert node.members.own_claim == own
+    assert node.members.own_record == own
 
 
 def test_unknown_member_is_dead_by_gossip_but_only_suspect_by_push_pull():
     node = ScriptedNode(members=(A, B))
-    node.receive(B, PushPull((claim(C, DEAD), claim(E)), True), claims=(claim(D, DEAD),))
+    node.receive(
+        B,
+        PushPull((member_record(C, DEAD), member_record(E)), True),
+        records=(member_record(D, DEAD),),
+    )
     assert [node.members.state(name) for name in (C, D, E)] == [SUSPECT, DEAD, ALIVE]
 
 
@@ -107,28 +111,31 @@ def test_packet_from_an_unknown_boot_is_not_attributed_to_the_known_boot():
     node.receive(B, Ping(1, A, commits=9), epoch=EPOCH + 1)
     node.receive(C, Ping(1, A, commits=9))
     assert list(node.members.last_heard) == [C]
-    assert [node.members.disks.highest_commit_count(claim(name)) for name in (B, C)] == [0, 9]
+    assert [node.members.disks.highest_commit_count(member_record(name)) for name in (B, C)] == [
+        0,
+        9,
+    ]
 
 
 @pytest.mark.parametrize(("state", "corrected"), [(ALIVE, [B]), (DEAD, [B]), (LEFT, [])])
 def test_record_of_an_earlier_boot_is_corrected_without_a_new_incarnation(state, corrected):
     node = ScriptedNode()
-    node.receive(B, Gossip(), claims=(claim(A, state, epoch=EPOCH - 1),))
-    assert (node.recipients(Gossip), node.members.own_claim.incarnation) == (corrected, 0)
+    node.receive(B, Gossip(), records=(member_record(A, state, epoch=EPOCH - 1),))
+    assert (node.recipients(Gossip), node.members.own_record.incarnation) == (corrected, 0)
 
 
 def test_accused_node_gossips_a_higher_incarnation_and_raises_its_health_score():
     node = ScriptedNode()
     node.mark(A, SUSPECT, incarnation=4, accuser=B)
-    refutation = node.members.own_claim
+    refutation = node.members.own_record
     assert (refutation.state, refutation.incarnation, node.members.health.score) == (ALIVE, 5, 1)
     node.fire("probe")
-    assert refutation in node.sends(Ping)[0].packet.claims
+    assert refutation in node.sends(Ping)[0].packet.records
 
 
 def test_record_that_does_not_accuse_this_node_is_not_refuted():
     node = ScriptedNode()
-    node.receive(B, Gossip(), claims=(claim(A),))
+    node.receive(B, Gossip(), records=(member_record(A),))
     assert node.recipients(Gossip) == node.facts(SuspicionRefuted) == []
 
 
@@ -208,7 +215,7 @@ def test_full_table_discards_only_a_drained_member_that_left_long_ago(
     node.mark(B, **{"state": LEFT, "draining": True, **fields})
     node.now += age_us
     node.mark(C, newcomer)
-    assert list(node.members.claims) == [A, kept]
+    assert list(node.members.records) == [A, kept]
 
 
 def test_full_list_of_lost_members_takes_only_a_newer_one(monkeypatch):
@@ -216,7 +223,7 @@ def test_full_list_of_lost_members_takes_only_a_newer_one(monkeypatch):
     node = ScriptedNode(members=(A,))
     for name, epoch, kept in ((B, 5, B), (C, 5, B), (D, 6, D)):
         node.mark(name, LEFT, accuser=E, epoch=epoch)
-        assert list(node.members.claims) == [A, kept]
+        assert list(node.members.records) == [A, kept]
     node.mark(E, ALIVE, epoch=1)
     assert node.members.is_alive(E)
 
@@ -231,13 +238,13 @@ def with_new_disks(*names: NodeId) -> ScriptedNode:
 
 def test_old_disks_are_remembered_until_every_new_disk_has_recovered():
     node = with_new_disks(B, C)
-    replaced, record = node.members.replaced, node.members.claims[B]
+    replaced, record = node.members.replaced, node.members.records[B]
     node.receive(B, PushPull((), True, whole=True))
     node.receive(C, PushPull((), True, whole=False))
     assert replaced.member_record_to_persist(record).disk == 5
     node.receive(C, PushPull((), True, whole=True))
     node.restart()
-    assert node.members.claims[B] == record
+    assert node.members.records[B] == record
 
 
 @pytest.mark.parametrize(
@@ -292,10 +299,14 @@ def test_drained_member_is_expected_to_return_with_a_new_disk():
 def test_commit_counts_are_kept_for_each_disk_and_boot():
     counts = ScriptedNode().members.disks
     for epoch, commits in ((1, 5), (2, 9), (2, 7)):
-        counts.record_commits(claim(B, epoch=epoch), commits)
-    counts.record_commits(claim(C), 1)
-    assert [counts.commit_count_before_restart(claim(B, epoch=n)) for n in (1, 2, 3)] == [0, 5, 9]
-    new_disk = replace(claim(B), disk=3)
+        counts.record_commits(member_record(B, epoch=epoch), commits)
+    counts.record_commits(member_record(C), 1)
+    assert [counts.commit_count_before_restart(member_record(B, epoch=n)) for n in (1, 2, 3)] == [
+        0,
+        5,
+        9,
+    ]
+    new_disk = replace(member_record(B), disk=3)
     assert counts.highest_commit_count(new_disk) == 0
     assert counts.commit_count_before_restart(new_disk) == 0
     counts.record_commits(new_disk, 2)
@@ -305,9 +316,9 @@ def test_commit_counts_are_kept_for_each_disk_and_boot():
 def test_commit_counts_are_discarded_at_the_limit(monkeypatch):
     monkeypatch.setattr("cluster.protocol.membership.disks.DISKS_MAX", 1)
     counts = ScriptedNode().members.disks
-    counts.record_commits(claim(B), 5)
-    counts.record_commits(claim(C), 5)
-    assert counts.highest_commit_count(claim(B)) == 0
+    counts.record_commits(member_record(B), 5)
+    counts.record_commits(member_record(C), 5)
+    assert counts.highest_commit_count(member_record(B)) == 0
 
 
 @pytest.mark.parametrize("field", ["known_commits", "earlier_commits"])
@@ -315,7 +326,7 @@ def test_commit_counts_are_discarded_at_the_limit(monkeypatch):
 def test_node_halts_if_a_peer_has_seen_more_commits_than_it_counts(field, commits, halts):
     node = ScriptedNode()
     node.restart(commits=commits)
-    concerns = move_token(node.members.own_claim)
+    concerns = move_token(node.members.own_record)
     node.receive(B, PushPull((), True, concerns=concerns, **{field: 5}))
     assert node.halts == halts
 

@@ -18,9 +18,9 @@ from cluster.protocol.membership.move_phases import (
 from cluster.protocol.membership.moves import PINGS_PER_CHECK, POSTPONED_MAX, move_token
 from cluster.protocol.messages import Ack, Gossip, Ping, PushPull, ReplicaRead, ReplicaValue
 from cluster.values.members import MemberState
-from tests.support.scripted import EPOCH, KEY, A, B, C, ScriptedNode, claim
+from tests.support.scripted import EPOCH, KEY, A, B, C, ScriptedNode, member_record
 
-NEW = claim(B, epoch=EPOCH + 1)
+NEW = member_record(B, epoch=EPOCH + 1)
 """A new process of B that advertises the known address."""
 
 
@@ -28,14 +28,14 @@ def node_that_checks_new_process() -> tuple[ScriptedNode, int]:
     """Return a node that withholds `NEW`, and the number of its ping."""
     node = ScriptedNode()
     node.receive(B, PushPull((NEW,), False), epoch=NEW.epoch)
-    assert node.members.claims[B].epoch == EPOCH
+    assert node.members.records[B].epoch == EPOCH
     return node, node.expect(Ping, B).number
 
 
 def pass_check(node: ScriptedNode, ping_number: int) -> None:
     node.receive(B, Ack(ping_number, B), epoch=NEW.epoch)
     node.receive(B, PushPull((NEW,), True), epoch=NEW.epoch)
-    assert node.members.claims[B] == NEW
+    assert node.members.records[B] == NEW
 
 
 def test_response_names_the_process_that_its_counts_concern():
@@ -52,7 +52,7 @@ def test_response_names_the_process_that_its_counts_concern():
 def test_node_obeys_only_its_own_rejection(field, process, halts):
     node = ScriptedNode()
     node.restart(commits=4)
-    own = node.members.own_claim
+    own = node.members.own_record
     concerns = {
         "own": move_token(own),
         "unnamed": "",
@@ -67,7 +67,7 @@ def test_restart_needs_no_check_after_the_address_has_refused_a_connection():
     node = ScriptedNode()
     node.disconnect(B, refused=True)
     node.receive(B, PushPull((NEW,), False), epoch=NEW.epoch)
-    assert node.members.claims[B] == NEW
+    assert node.members.records[B] == NEW
 
 
 @pytest.mark.parametrize(("is_for_check", "is_rejected"), [(True, True), (False, False)])
@@ -101,7 +101,7 @@ def test_node_learns_of_its_removal_from_a_process_that_it_admits_later():
     node, number = node_that_checks_new_process()
     removals = []
     node.members.on_removed = lambda: removals.append(A)
-    removed = replace(node.members.own_claim, state=MemberState.REMOVED, accuser=B)
+    removed = replace(node.members.own_record, state=MemberState.REMOVED, accuser=B)
     node.receive(B, PushPull((NEW, removed), True), epoch=NEW.epoch)
     assert removals == []
     pass_check(node, number)
@@ -111,8 +111,8 @@ def test_node_learns_of_its_removal_from_a_process_that_it_admits_later():
 def test_later_packet_without_doubts_does_not_spare_a_process_its_proof_of_address():
     node, empty = ScriptedNode(), replace(NEW, disk=NEW.epoch)
     node.receive(B, PushPull((empty,), False, is_address_indirect=True), epoch=NEW.epoch)
-    node.receive(B, Gossip(), claims=(empty,), epoch=NEW.epoch)
-    assert node.members.claims[B].epoch == EPOCH
+    node.receive(B, Gossip(), records=(empty,), epoch=NEW.epoch)
+    assert node.members.records[B].epoch == EPOCH
 
 
 def test_process_is_not_admitted_if_its_disk_is_forgotten_during_its_check():

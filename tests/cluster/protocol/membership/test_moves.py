@@ -13,7 +13,7 @@ from cluster.sim.disk import Disk
 from cluster.sim.hosts import Host
 from cluster.sim.options import options_from_seed
 from cluster.sim.simulator import World
-from cluster.values.members import Claim, NodeId
+from cluster.values.members import MemberRecord, NodeId
 from tests.cluster.sim.trials import run_trial
 
 PEERS = ("n1", "n3")
@@ -150,7 +150,9 @@ def test_restart_at_the_same_address_is_admitted_without_waiting(silent: bool) -
     cluster, epoch = SimulatedCluster(world), world.host("n2").disk.epoch
 
     def is_admitted() -> bool:
-        return all(cluster.node(name).members.claims[NodeId("n2")].epoch == epoch for name in PEERS)
+        return all(
+            cluster.node(name).members.records[NodeId("n2")].epoch == epoch for name in PEERS
+        )
 
     assert world.run_until(is_admitted, 50 * MS)
 
@@ -186,11 +188,11 @@ def test_admitted_copy_is_not_stopped_by_an_original_that_resumes() -> None:
 def test_delayed_response_of_a_stopped_node_does_not_prevent_its_move() -> None:
     world, _ = cluster_with_backup_of_n2()
     peer, n2 = SimulatedCluster(world).node("n1"), NodeId("n2")
-    old = peer.members.claims[n2]
+    old = peer.members.records[n2]
     world.kill("n2", silent=True)
     moved = world.start_copy("n2", world.host("n2").disk)
     world.run(world.now + 100 * MS)
-    rejected: list[Claim] = []
+    rejected: list[MemberRecord] = []
     peer.members.moves.reject = rejected.append
     peer.members.moves.on_response(old, NOWHERE)
     assert not rejected

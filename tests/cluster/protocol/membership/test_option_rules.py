@@ -22,7 +22,7 @@ from cluster.protocol.records.crdt import SetAdd
 from cluster.protocol.records.receipts import derive_write_id
 from cluster.values.ring_options import ring_options
 from cluster.values.rooms import NO_TOKEN
-from tests.support.scripted import DEAD, DELETED, EMPTY, KEY, A, B, C, ScriptedNode, claim
+from tests.support.scripted import DEAD, DELETED, EMPTY, KEY, A, B, C, ScriptedNode, member_record
 
 MASTERLESS, FAILOVER = ring_options("masterless", 3, ()), ring_options("failover", 3, ())
 PUT = PutRequest(KEY, b"value", w=1)
@@ -38,7 +38,9 @@ def upgraded(node: ScriptedNode | None = None, **settings) -> ScriptedNode:
 
 def vote(node: ScriptedNode, sender, options: str, rank: int = 0, **fields) -> PushPull:
     """Deliver a peer's options, and return the node's latest push/pull."""
-    view = PushPull((claim(sender),), False, ring_options=options, options_rank=rank, **fields)
+    view = PushPull(
+        (member_record(sender),), False, ring_options=options, options_rank=rank, **fields
+    )
     node.receive(sender, view)
     return node.messages(PushPull)[-1]
 

@@ -8,15 +8,15 @@ from msgspec.structs import replace
 from cluster.config import DEMO
 from cluster.facts.node import SuspicionConfirmed, SuspicionRaised
 from cluster.protocol.membership.gossip_queue import (
-    CLAIM_BYTES_MIN,
-    SKIPPED_CLAIMS_MAX,
+    RECORD_BYTES_MIN,
+    SKIPPED_RECORDS_MAX,
     GossipQueue,
     max_encoded_size,
 )
 from cluster.protocol.membership.suspicion import REFUSAL_VALID_US
 from cluster.protocol.messages import Ack, Gossip, Nack, Ping, PingReq
 from cluster.values.members import NodeId
-from tests.cluster.protocol.membership.lone_node import EPOCH, claim
+from tests.cluster.protocol.membership.lone_node import EPOCH, member_record
 from tests.support.scripted import ALIVE, DEAD, STRANGER, SUSPECT, A, B, C, D, E, ScriptedNode
 
 CONFIG = DEMO.membership
@@ -116,7 +116,7 @@ def test_failed_probe_confirms_the_suspicion_of_another_member():
 
 def test_proxy_sends_no_nack_unless_it_is_requested():
     node = ScriptedNode()
-    node.receive(B, PingReq(7, C, claim(C).gossip))
+    node.receive(B, PingReq(7, C, member_record(C).gossip))
     assert ("nack", str(node.expect(Ping, C).number)) not in node.timers
 
 
@@ -124,7 +124,7 @@ def test_proxy_forgets_its_oldest_ping_at_the_limit(monkeypatch):
     monkeypatch.setattr("cluster.protocol.membership.probe.PROXY_PINGS_MAX", 2)
     node = ScriptedNode()
     for requester in (B, D, STRANGER):
-        node.receive(requester, PingReq(7, C, claim(C).gossip, nack=True))
+        node.receive(requester, PingReq(7, C, member_record(C).gossip, nack=True))
     for ping in node.messages(Ping):
         node.receive(C, Ack(ping.number, C))
     assert node.recipients(Ack) == [D]
@@ -137,7 +137,7 @@ def test_each_accuser_confirms_once_up_to_the_configured_number():
         node.mark(B, SUSPECT, incarnation=0, accuser=accuser)
     assert [fact.accuser for fact in node.facts(SuspicionConfirmed)] == [D, E]
     node.fire("gossip")
-    assert claim(B, SUSPECT, accuser=E) in node.sends(Gossip)[0].packet.claims
+    assert member_record(B, SUSPECT, accuser=E) in node.sends(Gossip)[0].packet.records
 
 
 def test_accusation_of_an_earlier_incarnation_confirms_nothing():
@@ -204,16 +204,18 @@ def test_gossip_stops_when_each_update_has_been_sent_often_enough():
         node.fire("gossip")
     assert len(node.recipients(Gossip)) == CONFIG.retransmit_mult
     node.fire("probe")
-    assert node.sends(Ping)[0].packet.claims == ()
+    assert node.sends(Ping)[0].packet.records == ()
 
 
-@pytest.mark.parametrize(("large", "taken"), [(SKIPPED_CLAIMS_MAX - 1, 1), (SKIPPED_CLAIMS_MAX, 0)])
+@pytest.mark.parametrize(
+    ("large", "taken"), [(SKIPPED_RECORDS_MAX - 1, 1), (SKIPPED_RECORDS_MAX, 0)]
+)
 def test_packet_is_full_after_too_many_updates_did_not_fit(large, taken):
     queue = GossipQueue(1)
     for index in range(large):
-        queue.add(claim(f"n{index}", accuser=NodeId("x" * 64)))
-    queue.add(claim(B))
-    assert len(queue.take_updates(max_encoded_size(claim(B)), 5)) == taken
+        queue.add(member_record(f"n{index}", accuser=NodeId("x" * 64)))
+    queue.add(member_record(B))
+    assert len(queue.take_updates(max_encoded_size(member_record(B)), 5)) == taken
 
 
 def test_ping_carries_the_suspicion_even_after_its_gossip_has_ended():
@@ -222,11 +224,13 @@ def test_ping_carries_the_suspicion_even_after_its_gossip_has_ended():
     for _ in range(CONFIG.retransmit_mult):
         node.fire("gossip")
     node.fire("probe")
-    assert node.sends(Ping)[0].packet.claims == (node.members.claims[B],)
+    assert node.sends(Ping)[0].packet.records == (node.members.records[B],)
 
 
-@pytest.mark.parametrize(("free_bytes", "taken"), [(CLAIM_BYTES_MIN - 1, 0), (CLAIM_BYTES_MIN, 1)])
+@pytest.mark.parametrize(
+    ("free_bytes", "taken"), [(RECORD_BYTES_MIN - 1, 0), (RECORD_BYTES_MIN, 1)]
+)
 def test_packet_with_less_than_the_minimum_of_free_space_is_full(free_bytes, taken):
     queue = GossipQueue(1)
-    queue.add(replace(claim(B), name="b", gossip="b:1", http_address="b:2"))
+    queue.add(replace(member_record(B), name="b", gossip="b:1", http_address="b:2"))
     assert len(queue.take_updates(free_bytes, 5)) == taken

@@ -14,7 +14,7 @@ from cluster.protocol.messages import (
     VoteRequest,
 )
 from tests.cluster.node.masters.scripted_voter import follower
-from tests.cluster.protocol.membership.lone_node import EPOCH, claim
+from tests.cluster.protocol.membership.lone_node import EPOCH, member_record
 from tests.support.scripted import KEY, NEW, STRANGER, A, B, C, D, ScriptedNode
 
 OBSOLETE_PROTOCOL = 0
@@ -31,7 +31,7 @@ def refused(node: ScriptedNode) -> tuple[str, ...]:
 
 
 def push_pull(node, sender, protocol, *, epoch=EPOCH, answer=True, joins=False, **envelope) -> None:
-    view = PushPull((claim(sender, epoch=epoch),), answer, joins, partitions=1)
+    view = PushPull((member_record(sender, epoch=epoch),), answer, joins, partitions=1)
     node.receive(sender, view, protocol=protocol, epoch=epoch, **envelope)
 
 
@@ -80,7 +80,7 @@ def test_node_that_has_met_a_majority_survives_the_return_of_an_old_member(peers
 def test_new_node_halts_if_an_old_cluster_accepts_its_join():
     node = ScriptedNode(members=(A,))
     push_pull(node, B, OBSOLETE_PROTOCOL, epoch=EARLIER, joins=True, identity=OTHER_CLUSTER)
-    assert (node.halts, B in node.members.claims) == (["old-version"], False)
+    assert (node.halts, B in node.members.records) == (["old-version"], False)
 
 
 def test_running_node_reports_an_old_member_until_it_is_upgraded():
@@ -88,7 +88,7 @@ def test_running_node_reports_an_old_member_until_it_is_upgraded():
     node.sends(PushPull)
     push_pull(node, B, OBSOLETE_PROTOCOL, epoch=LATER, answer=False)
     assert (node.halts, refused(node), node.sends(PushPull)) == ([], (B,), [])
-    assert node.members.claims[B].epoch == EPOCH
+    assert node.members.records[B].epoch == EPOCH
 
     node.disconnect(B, refused=True)
     push_pull(node, B, PROTOCOL, epoch=LATER + 1)
@@ -100,7 +100,7 @@ def test_old_node_that_asks_to_join_is_reported_while_it_keeps_trying(epoch):
     node = ScriptedNode()
     request = {"answer": False, "joins": True, "identity": OTHER_CLUSTER}
     push_pull(node, STRANGER, OBSOLETE_PROTOCOL, epoch=epoch, **request)
-    assert (node.halts, refused(node), STRANGER in node.members.claims) == ([], (STRANGER,), False)
+    assert (node.halts, refused(node), STRANGER in node.members.records) == ([], (STRANGER,), False)
 
     node.now += 2 * node.config.membership.reconnect_max_us + 2_000_000
     assert refused(node) == ()

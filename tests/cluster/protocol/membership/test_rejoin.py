@@ -21,7 +21,7 @@ from cluster.protocol.inputs import Booted, DnsChanged, JoinCommand, RequestId, 
 from cluster.protocol.messages import Gossip, PushPull
 from cluster.sim.disk import Disk
 from cluster.values.members import Address, MemberState, NodeId
-from tests.cluster.protocol.membership.lone_node import EPOCH, Lone, claim, facts, packet
+from tests.cluster.protocol.membership.lone_node import EPOCH, Lone, facts, member_record, packet
 from tests.support.world import START, World
 
 ALIVE, DEAD, REMOVED = MemberState.ALIVE, MemberState.DEAD, MemberState.REMOVED
@@ -63,7 +63,9 @@ def tries(one: Lone, periods: int) -> list[tuple[int, str]]:
 
 def gone(*names: str, state: MemberState = DEAD) -> Lone:
     one = Lone("n2", *names)
-    one.hear(packet("n2", Gossip(), *(claim(n, state, accuser=NodeId("n2")) for n in names)))
+    one.hear(
+        packet("n2", Gossip(), *(member_record(n, state, accuser=NodeId("n2")) for n in names))
+    )
     return one
 
 
@@ -90,7 +92,7 @@ def test_unreached_seed_is_retried_indefinitely() -> None:
     made = tries(one, 100)
     assert {address for _, address in made} == {seed}
     assert made[-1][0] > one.now - SWIM.reconnect_max_us - SWIM.reconnect_period_us
-    one.hear(packet("n9", Gossip(), claim("n9")))
+    one.hear(packet("n9", Gossip(), member_record("n9")))
     assert tries(one, 20) == []
 
 
@@ -116,11 +118,11 @@ def test_packet_from_a_dead_member_resets_the_backoff() -> None:
 
 def test_refutation_of_a_repeated_accusation_is_rate_limited() -> None:
     one = Lone("n2", "n3")
-    accused = packet("n2", Gossip(), claim("n1", DEAD, accuser=NodeId("n2")))
+    accused = packet("n2", Gossip(), member_record("n1", DEAD, accuser=NodeId("n2")))
 
     def answered() -> list[tuple[str, int]]:
         sent = [e for e in one.hear(accused) if isinstance(e, Send)]
-        return [(e.to, e.packet.claims[0].incarnation) for e in sent]
+        return [(e.to, e.packet.records[0].incarnation) for e in sent]
 
     assert answered() == [("n2", 1)]
     assert answered() == []
@@ -130,8 +132,8 @@ def test_refutation_of_a_repeated_accusation_is_rate_limited() -> None:
 
 def test_restarted_node_contacts_a_bounded_number_of_known_members() -> None:
     def greeted(members: int) -> int:
-        claims = tuple(claim(f"n{i}") for i in range(2, members + 2))
-        blob = msgspec.msgpack.encode(SavedState(claims, (NodeId("n1"),), ()))
+        member_records = tuple(member_record(f"n{i}") for i in range(2, members + 2))
+        blob = msgspec.msgpack.encode(SavedState(member_records, (NodeId("n1"),), ()))
         records = Disk()
         records.durable.metas["memory"] = blob
         addresses = (Address("10.0.0.1:7000"), Address("10.0.0.1:8000"))
@@ -181,9 +183,9 @@ def test_second_return_from_dead_is_reported_as_a_flap() -> None:
     one = Lone("n2", "n3")
     reported: list[MemberFlapped] = []
     for incarnation in range(3):
-        one.hear(packet("n3", Gossip(), claim("n2", DEAD, incarnation, NodeId("n3"))))
+        one.hear(packet("n3", Gossip(), member_record("n2", DEAD, incarnation, NodeId("n3"))))
         one.now += SECOND
-        effects = one.hear(packet("n3", Gossip(), claim("n2", ALIVE, incarnation + 1)))
+        effects = one.hear(packet("n3", Gossip(), member_record("n2", ALIVE, incarnation + 1)))
         reported += [f for f in facts(effects) if isinstance(f, MemberFlapped)]
     window = SWIM.flap_window_us
     assert reported == [
@@ -196,9 +198,11 @@ def test_widely_spaced_returns_are_not_a_flap() -> None:
     one = Lone("n2", "n3")
     for life in range(3):
         epoch = EPOCH + life
-        one.hear(packet("n3", Gossip(), claim("n2", DEAD, accuser=NodeId("n3"), epoch=epoch)))
+        one.hear(
+            packet("n3", Gossip(), member_record("n2", DEAD, accuser=NodeId("n3"), epoch=epoch))
+        )
         one.now += SWIM.flap_window_us
-        effects = one.hear(packet("n3", Gossip(), claim("n2", epoch=epoch + 1)))
+        effects = one.hear(packet("n3", Gossip(), member_record("n2", epoch=epoch + 1)))
         assert one.belief("n2").state is ALIVE
         assert not [f for f in facts(effects) if isinstance(f, MemberFlapped)]
         one.now += 1
@@ -209,8 +213,8 @@ def test_return_after_a_graceful_leave_is_not_a_flap() -> None:
     one = Lone("n2", "n3")
     for life in range(3):
         epoch = EPOCH + life
-        one.hear(packet("n3", Gossip(), claim("n2", MemberState.LEFT, epoch=epoch)))
-        effects = one.hear(packet("n3", Gossip(), claim("n2", epoch=epoch + 1)))
+        one.hear(packet("n3", Gossip(), member_record("n2", MemberState.LEFT, epoch=epoch)))
+        effects = one.hear(packet("n3", Gossip(), member_record("n2", epoch=epoch + 1)))
         assert not [f for f in facts(effects) if isinstance(f, MemberFlapped)]
 
 
@@ -224,7 +228,7 @@ def test_seed_counts_as_reached_even_if_the_member_advertises_another_address() 
     (asked,) = [e.packet.body for e in effects if isinstance(e, Send) and e.address == service]
     assert isinstance(asked, PushPull)
     assert asked.at == service
-    one.hear(packet("n2", PushPull((claim("n2"),), answer=True, at=asked.at)))
+    one.hear(packet("n2", PushPull((member_record("n2"),), answer=True, at=asked.at)))
     one.now += SWIM.reconnect_max_us
     assert [s for s in one.fire("reconnect") if isinstance(s, Send)] == []
 
@@ -241,9 +245,9 @@ def test_former_addresses_of_a_hostname_are_not_retried() -> None:
 def test_changed_address_is_gossiped_and_accepted() -> None:
     one, moved = Lone("n2"), Address("10.9.9.9:7000")
     one.node.handle(DnsChanged((), moved, one.belief("n1").http_address), one.now)
-    reported = [c for e in one.fire("gossip") if isinstance(e, Send) for c in e.packet.claims]
+    reported = [c for e in one.fire("gossip") if isinstance(e, Send) for c in e.packet.records]
     assert [c.gossip for c in reported if c.name == "n1"] == [moved]
-    one.hear(packet("n2", Gossip(), replace(claim("n2", incarnation=1), gossip=moved)))
+    one.hear(packet("n2", Gossip(), replace(member_record("n2", incarnation=1), gossip=moved)))
     assert one.belief("n2").gossip == moved
 
 

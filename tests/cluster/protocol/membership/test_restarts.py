@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
 from cluster.protocol.membership.restarts import RestartCounter
-from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.members import MemberRecord, MemberState, NodeId
 
 N3 = NodeId("n3")
 
@@ -17,17 +17,17 @@ class Peer:
 
     def __init__(self) -> None:
         self.counter = RestartCounter()
-        self.claim = Claim(N3, -1, 0, MemberState.ALIVE, "n3:7400", "n3:7500")
+        self.record = MemberRecord(N3, -1, 0, MemberState.ALIVE, "n3:7400", "n3:7500")
 
     def receive(self, event: str, at_s: int) -> None:
-        old = self.claim
-        self.claim = {
+        old = self.record
+        self.record = {
             "start": replace(old, epoch=at_s * SECOND // MS, state=MemberState.ALIVE, accuser=""),
             "suspect": replace(old, state=MemberState.SUSPECT),
             "refute": replace(old, state=MemberState.ALIVE),
             "stop": replace(old, state=MemberState.DEAD, accuser=N3),
         }[event]
-        self.counter.on_member_updated(self.claim, old, at_s * SECOND)
+        self.counter.on_member_updated(self.record, old, at_s * SECOND)
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from cluster.protocol.inputs import ForgetCommand, LeaveCommand, SnapshotQuery
 from cluster.protocol.messages import GetRequest, PushPull, PutRequest
 from cluster.protocol.records.versions import has_value
 from cluster.values.members import Address
-from tests.cluster.protocol.membership.lone_node import claim
+from tests.cluster.protocol.membership.lone_node import member_record
 from tests.cluster.protocol.membership.reconfigured import ALL, MASTERLESS, start
 from tests.support.old_leave import never_refuse_to_leave
 from tests.support.scripted import DEAD, LEFT, A, B, C, ScriptedNode
@@ -102,7 +102,7 @@ def retried_seeds(node: ScriptedNode) -> list[Address]:
 def test_seed_is_retried_after_its_member_has_left_under_another_address() -> None:
     node, alias = ScriptedNode(members=(A, B, C)), Address("10.9.9.9:7000")
     node.restart(seeds=(alias,))
-    node.receive(B, PushPull((claim(B),), answer=True, at=alias))
+    node.receive(B, PushPull((member_record(B),), answer=True, at=alias))
     assert retried_seeds(node) == []
     node.mark(B, LEFT, draining=True)
     assert retried_seeds(node) == [alias]
@@ -110,7 +110,7 @@ def test_seed_is_retried_after_its_member_has_left_under_another_address() -> No
 
 def test_seed_whose_member_was_forgotten_is_not_retried() -> None:
     node = ScriptedNode(members=(A, B, C))
-    node.restart(seeds=(claim(B).gossip,))
+    node.restart(seeds=(member_record(B).gossip,))
     node.mark(B, DEAD)
     node.ask(ForgetCommand((B,)))
     assert retried_seeds(node) == []

@@ -25,7 +25,14 @@ from cluster.protocol.inputs import (
 )
 from cluster.protocol.messages import Ack, Gossip, Ping, PingReq, PushPull
 from cluster.values.members import Address, MemberState, NodeId
-from tests.cluster.protocol.membership.lone_node import EPOCH, Lone, claim, facts, packet, sends
+from tests.cluster.protocol.membership.lone_node import (
+    EPOCH,
+    Lone,
+    facts,
+    member_record,
+    packet,
+    sends,
+)
 from tests.support.old_leave import never_refuse_to_leave
 from tests.support.world import START, World
 
@@ -96,7 +103,7 @@ def test_a_period_without_any_answer_raises_a_suspicion_with_a_deadline() -> Non
 
 def test_confirmations_shorten_the_suspicion_timeout_from_max_to_min() -> None:
     one = Lone("n2", "n3", "n4", "n5")
-    suspect = claim("n5", SUSPECT, accuser=NodeId("n2"))
+    suspect = member_record("n5", SUSPECT, accuser=NodeId("n2"))
     one.hear(packet("n2", Gossip(), suspect))
     effects = one.hear(packet("n3", Gossip(), replace(suspect, accuser=NodeId("n3"))))
     effects += one.hear(packet("n4", Gossip(), replace(suspect, accuser=NodeId("n4"))))
@@ -108,9 +115,9 @@ def test_confirmations_shorten_the_suspicion_timeout_from_max_to_min() -> None:
 
 def test_suspect_that_refutes_in_time_is_not_declared_dead() -> None:
     one = Lone("n2", "n3")
-    one.hear(packet("n3", Gossip(), claim("n2", SUSPECT, accuser=NodeId("n3"))))
+    one.hear(packet("n3", Gossip(), member_record("n2", SUSPECT, accuser=NodeId("n3"))))
     assert one.belief("n2").state is SUSPECT
-    one.hear(packet("n3", Gossip(), claim("n2", ALIVE, incarnation=1)))
+    one.hear(packet("n3", Gossip(), member_record("n2", ALIVE, incarnation=1)))
     one.now += 60 * SECOND
     one.fire("suspect", "n2")
     assert one.belief("n2").state is ALIVE
@@ -118,7 +125,7 @@ def test_suspect_that_refutes_in_time_is_not_declared_dead() -> None:
 
 def test_suspect_is_declared_dead_after_the_timeout() -> None:
     one = Lone("n2", "n3")
-    one.hear(packet("n3", Gossip(), claim("n2", SUSPECT, accuser=NodeId("n3"))))
+    one.hear(packet("n3", Gossip(), member_record("n2", SUSPECT, accuser=NodeId("n3"))))
     one.fire("suspect", "n2")
     assert one.belief("n2").state is DEAD
 
@@ -126,7 +133,11 @@ def test_suspect_is_declared_dead_after_the_timeout() -> None:
 def test_stalled_node_ignores_overdue_probe_and_suspicion_timers() -> None:
     one = Lone("n2", "n3")
     one.fire("probe")
-    one.hear(packet("n3", Gossip(), claim("n3"), claim("n2", SUSPECT, accuser=NodeId("n3"))))
+    one.hear(
+        packet(
+            "n3", Gossip(), member_record("n3"), member_record("n2", SUSPECT, accuser=NodeId("n3"))
+        )
+    )
     late = DEMO.membership.stall_us + 1
     one.now += 10 * SECOND
     effects = one.fire("suspect", "n2", late_us=late) + one.fire("probed", "1", late_us=late)
@@ -151,7 +162,9 @@ def test_node_that_stalled_during_a_probe_retries_before_suspecting() -> None:
 
 def test_only_the_accused_raises_its_own_incarnation() -> None:
     one = Lone("n2")
-    effects = one.hear(packet("n2", Gossip(), claim("n1", SUSPECT, 4, accuser=NodeId("n2"))))
+    effects = one.hear(
+        packet("n2", Gossip(), member_record("n1", SUSPECT, 4, accuser=NodeId("n2")))
+    )
     assert SuspicionRefuted(5, SUSPECT, NodeId("n2")) in facts(effects)
     assert one.belief("n1").incarnation == 5
     assert one.belief("n1").state is ALIVE
@@ -159,7 +172,9 @@ def test_only_the_accused_raises_its_own_incarnation() -> None:
 
 def test_dead_learned_by_push_pull_is_only_suspect() -> None:
     one = Lone("n2", "n3")
-    view = PushPull((claim("n2"), claim("n3", DEAD, accuser=NodeId("n2"))), answer=True)
+    view = PushPull(
+        (member_record("n2"), member_record("n3", DEAD, accuser=NodeId("n2"))), answer=True
+    )
     one.hear(packet("n2", view))
     assert one.belief("n3").state is SUSPECT
 
@@ -167,9 +182,9 @@ def test_dead_learned_by_push_pull_is_only_suspect() -> None:
 def test_gossip_about_an_invalid_name_is_ignored() -> None:
     one = Lone("n2")
     names = [NodeId(name) for name in ("app@fd00::1", "x" * 65, "n3")]
-    claims = tuple(replace(claim("n3"), name=name) for name in names)
-    effects = one.hear(packet("n2", PushPull((claim("n2"), *claims), answer=True)))
-    assert [f.claim.name for f in facts(effects) if isinstance(f, MemberChanged)] == ["n3"]
+    records = tuple(replace(member_record("n3"), name=name) for name in names)
+    effects = one.hear(packet("n2", PushPull((member_record("n2"), *records), answer=True)))
+    assert [f.record.name for f in facts(effects) if isinstance(f, MemberChanged)] == ["n3"]
 
 
 def test_refused_connection_starts_a_probe_and_shortens_the_suspicion() -> None:
@@ -190,7 +205,7 @@ def test_confirmation_shortens_the_suspicion_after_a_refused_connection() -> Non
     began = one.now
     one.fire("probed", "1")
     one.now += DEMO.membership.gossip_period_us
-    effects = one.hear(packet("n3", Gossip(), claim("n2", SUSPECT, accuser=NodeId("n3"))))
+    effects = one.hear(packet("n3", Gossip(), member_record("n2", SUSPECT, accuser=NodeId("n3"))))
     confirmed = [f for f in facts(effects) if isinstance(f, SuspicionConfirmed)]
     assert [f.deadline for f in confirmed] == [began + DEMO.membership.crash_confirmed_us]
     assert one.belief("n2").state is SUSPECT
@@ -198,30 +213,32 @@ def test_confirmation_shortens_the_suspicion_after_a_refused_connection() -> Non
 
 def test_claim_from_an_earlier_epoch_is_ignored() -> None:
     one = Lone("n2")
-    one.hear(packet("n2", Gossip(), claim("n3", epoch=EPOCH + 5)))
-    one.hear(packet("n2", Gossip(), claim("n3", DEAD, 9, epoch=EPOCH)))
+    one.hear(packet("n2", Gossip(), member_record("n3", epoch=EPOCH + 5)))
+    one.hear(packet("n2", Gossip(), member_record("n3", DEAD, 9, epoch=EPOCH)))
     assert one.belief("n3").state is ALIVE
 
 
 def test_node_halts_on_a_later_epoch_of_its_own_name() -> None:
     one = Lone("n2")
-    effects = one.hear(packet("n2", Gossip(), claim("n1", epoch=EPOCH + 1)))
+    effects = one.hear(packet("n2", Gossip(), member_record("n1", epoch=EPOCH + 1)))
     assert [e.failed for e in effects if isinstance(e, Halt)] == [True]
 
 
 def test_claim_from_the_far_future_is_ignored() -> None:
     one = Lone("n2")
-    effects = one.hear(packet("n2", Gossip(), claim("n1", epoch=2**50), claim("n9", epoch=2**50)))
+    effects = one.hear(
+        packet("n2", Gossip(), member_record("n1", epoch=2**50), member_record("n9", epoch=2**50))
+    )
     assert not any(isinstance(e, Halt) for e in effects)
-    assert NodeId("n9") not in one.node.members.claims
+    assert NodeId("n9") not in one.node.members.records
 
 
 def test_ping_to_a_suspect_carries_the_suspicion() -> None:
     one = Lone("n2")
-    suspect = claim("n2", SUSPECT, accuser=NodeId("n3"))
+    suspect = member_record("n2", SUSPECT, accuser=NodeId("n3"))
     one.hear(packet("n3", Gossip(), suspect))
     ping = next(e for e in one.fire("probe") if isinstance(e, Send))
-    assert suspect in ping.packet.claims
+    assert suspect in ping.packet.records
 
 
 # --- whole clusters ------------------------------------------------------------------------------
@@ -241,7 +258,7 @@ def test_two_clusters_merge_through_any_member() -> None:
     world.start("n4", ("n3",))
     world.run(2)
     world.call("n4", JoinCommand(world.hosts[NodeId("n2")].address))
-    world.until(lambda: world.agreed() and len(world.node("n3").members.claims) == 4, 5, "one")
+    world.until(lambda: world.agreed() and len(world.node("n3").members.records) == 4, 5, "one")
 
 
 @pytest.mark.slow
@@ -268,7 +285,7 @@ def test_two_second_pause_is_tolerated_and_a_hang_is_dead_within_five_seconds(se
     world.run(2)
     world.resume("n2")
     world.until(world.agreed, 2, "agreement after the pause")
-    assert not [c for c in world.told(MemberChanged) if c.claim.state >= DEAD]
+    assert not [c for c in world.told(MemberChanged) if c.record.state >= DEAD]
     world.pause("n2")
     assert world.until(lambda: world.all_see("n2", DEAD), 6) <= 5.0
     world.resume("n2")
@@ -279,12 +296,12 @@ def test_two_second_pause_is_tolerated_and_a_hang_is_dead_within_five_seconds(se
 def test_restarted_node_gets_a_later_epoch() -> None:
     world = World(5)
     world.until(world.agreed, 5)
-    first = world.node("n1").members.claims[NodeId("n3")].epoch
+    first = world.node("n1").members.records[NodeId("n3")].epoch
     world.kill("n3")
     world.run(0.2)
     world.start("n3")
     world.until(lambda: world.agreed() and world.all_see("n3", ALIVE), 5, "the new life")
-    assert world.node("n1").members.claims[NodeId("n3")].epoch > first
+    assert world.node("n1").members.records[NodeId("n3")].epoch > first
 
 
 @pytest.mark.slow
@@ -295,7 +312,7 @@ def test_a_graceful_leave_is_seen_as_left_and_never_as_failed() -> None:
     world.until(lambda: world.all_see("n5", MemberState.LEFT), 2, "the farewell")
     world.until(lambda: request in world.replies, 2, "the end")
     world.run(3)
-    seen = {c.claim.state for c in world.told(MemberChanged) if c.claim.name == "n5"}
+    seen = {c.record.state for c in world.told(MemberChanged) if c.record.name == "n5"}
     assert seen == {ALIVE, MemberState.LEFT}
     assert all(len(n.placement.ring.members) == 4 for n in world.live())
 

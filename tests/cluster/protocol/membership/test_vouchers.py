@@ -9,8 +9,8 @@ from cluster.config import DEMO, ArchitectureConfig, ArchitectureName, Config
 from cluster.protocol.inputs import ForgetCommand
 from cluster.protocol.messages import DeleteRequest, GetRequest, Gossip, PushPull, PutRequest
 from cluster.sim.disk import Disk
-from cluster.values.members import Claim, MemberState, NodeId
-from tests.cluster.protocol.membership.lone_node import EPOCH, claim
+from cluster.values.members import MemberRecord, MemberState, NodeId
+from tests.cluster.protocol.membership.lone_node import EPOCH, member_record
 from tests.support.scripted import LEFT, STRANGER, A, B, C, D, E, ScriptedNode
 from tests.support.world import World
 
@@ -169,36 +169,36 @@ def test_lost_non_voters_that_outnumber_the_founders_exit() -> None:
 
 # --- one restarted node, A, whose earlier process E has forgotten ---------------------------------
 
-NOTICE = replace(claim(A, LEFT, accuser=E), draining=True, disk=EPOCH + 1)
+NOTICE = replace(member_record(A, LEFT, accuser=E), draining=True, disk=EPOCH + 1)
 
 
 def restarted_and_accepted_by(*peers: NodeId) -> ScriptedNode:
     node = ScriptedNode()
     node.restart()
     for peer in peers:
-        node.receive(peer, PushPull((claim(peer),), answer=True))
+        node.receive(peer, PushPull((member_record(peer),), answer=True))
     node.sends(PushPull)
     return node
 
 
-def rejection(*listed: Claim) -> PushPull:
-    return PushPull((NOTICE,), answer=True, rejecter_claims=listed)
+def rejection(*listed: MemberRecord) -> PushPull:
+    return PushPull((NOTICE,), answer=True, rejecter_records=listed)
 
 
 @pytest.mark.parametrize(
     ("accepting", "listed", "halts"),
     [
-        ((B, C), [claim(B)], []),
-        ((B,), [claim(B)], ["forgotten"]),
-        ((B, C), [claim(D)], ["forgotten"]),
-        ((B, C), [claim(B, LEFT)], ["forgotten"]),
-        ((B, C, E), [claim(E)], ["forgotten"]),
+        ((B, C), [member_record(B)], []),
+        ((B,), [member_record(B)], ["forgotten"]),
+        ((B, C), [member_record(D)], ["forgotten"]),
+        ((B, C), [member_record(B, LEFT)], ["forgotten"]),
+        ((B, C, E), [member_record(E)], ["forgotten"]),
         ((B, C), [], ["forgotten"]),
     ],
     ids=["vouched", "no-majority", "silent-peer", "departed-peer", "rejecter", "earlier-release"],
 )
 def test_node_needs_a_majority_and_a_voucher_that_have_accepted_it(
-    accepting: tuple[NodeId, ...], listed: list[Claim], halts: list[str]
+    accepting: tuple[NodeId, ...], listed: list[MemberRecord], halts: list[str]
 ) -> None:
     node = restarted_and_accepted_by(*accepting)
     node.receive(E, rejection(*listed))
@@ -207,8 +207,8 @@ def test_node_needs_a_majority_and_a_voucher_that_have_accepted_it(
 
 def test_notice_in_a_datagram_makes_an_accepted_node_request_the_list() -> None:
     node = restarted_and_accepted_by(B, C)
-    node.receive(E, Gossip(), claims=(NOTICE,))
+    node.receive(E, Gossip(), records=(NOTICE,))
     assert (node.halts, node.recipients(PushPull)) == ([], [E])
     # The node has no address at which it could ask an unknown sender.
-    node.receive(STRANGER, Gossip(), claims=(NOTICE,))
+    node.receive(STRANGER, Gossip(), records=(NOTICE,))
     assert node.halts == ["forgotten"]

@@ -9,16 +9,16 @@ from cluster.config import DEMO, ArchitectureConfig
 from cluster.protocol.effects import Halt
 from cluster.protocol.inputs import ForgetCommand
 from cluster.protocol.messages import Gossip, Refusal
-from cluster.values.members import Claim, MemberState, NodeId
-from tests.cluster.protocol.membership.lone_node import EPOCH, Lone, claim, packet
+from cluster.values.members import MemberRecord, MemberState, NodeId
+from tests.cluster.protocol.membership.lone_node import EPOCH, Lone, member_record, packet
 from tests.support.world import World
 
-LATER = claim("n1", epoch=EPOCH + 5)
-EARLIER = claim("n1", epoch=EPOCH - 5)
+LATER = member_record("n1", epoch=EPOCH + 5)
+EARLIER = member_record("n1", epoch=EPOCH - 5)
 
 
 @pytest.mark.parametrize(
-    ("own_claim", "phrases"),
+    ("own_record", "phrases"),
     [
         (
             LATER,
@@ -39,8 +39,8 @@ EARLIER = claim("n1", epoch=EPOCH - 5)
     ],
     ids=["name-taken", "forgotten", "newer-disk"],
 )
-def test_wording_of_halts(own_claim: Claim, phrases: list[str]) -> None:
-    effects = Lone("n2").hear(packet("n2", Gossip(), own_claim))
+def test_wording_of_halts(own_record: MemberRecord, phrases: list[str]) -> None:
+    effects = Lone("n2").hear(packet("n2", Gossip(), own_record))
     (halt,) = (effect for effect in effects if isinstance(effect, Halt))
     for phrase in phrases:
         assert phrase in halt.reason

@@ -21,7 +21,7 @@ from cluster.protocol.records.versions import EMPTY
 from cluster.sim.simulator import World
 from cluster.values.losses import Loss
 from cluster.values.members import NodeId
-from tests.cluster.protocol.membership.lone_node import claim
+from tests.cluster.protocol.membership.lone_node import member_record
 from tests.support.scripted import (
     ALIVE,
     DEAD,
@@ -68,8 +68,8 @@ def read_without_d_and_e(node: ScriptedNode, r: int = 0):
 
 
 def send_member_list(node: ScriptedNode, *more, unverified: tuple[NodeId, ...] = ()) -> None:
-    claims = (*node.members.all_records(), *more)
-    node.receive(B, PushPull(claims, answer=True, partitions=1, unverified=unverified))
+    records = (*node.members.all_records(), *more)
+    node.receive(B, PushPull(records, answer=True, partitions=1, unverified=unverified))
 
 
 @pytest.mark.parametrize("r", [0, 1])
@@ -119,7 +119,7 @@ def test_node_reports_its_restored_records_as_unverified():
 
 @pytest.mark.parametrize("is_verified", [True, False])
 def test_only_a_verified_record_is_gossiped(is_verified):
-    node, newcomer = restarted_node(), claim(NodeId("n50"))
+    node, newcomer = restarted_node(), member_record(NodeId("n50"))
     send_member_list(node, newcomer, unverified=() if is_verified else (newcomer.name,))
     assert node.members.is_alive(newcomer.name)
     assert (newcomer in node.members.rumours.take_updates(10_000, 6)) == is_verified

@@ -143,18 +143,18 @@ def test_drain_waits_for_its_hints():
 
 def announcing_completion() -> ScriptedNode:
     node = draining()
-    assert not node.members.own_claim.is_drain_complete
+    assert not node.members.own_record.is_drain_complete
     assert answer_poll(node) == ["drained"]
-    assert node.members.own_claim.is_drain_complete
+    assert node.members.own_record.is_drain_complete
     return node
 
 
 def test_late_write_reopens_a_complete_drain_until_the_owners_have_it():
     node = announcing_completion()
-    announced = node.members.own_claim
+    announced = node.members.own_record
     node.store(OLD)
-    assert not node.members.own_claim.is_drain_complete
-    assert node.members.own_claim.precedence_key > announced.precedence_key
+    assert not node.members.own_record.is_drain_complete
+    assert node.members.own_record.precedence_key > announced.precedence_key
     node.fire("drain")
     assert answer_poll(node) == []
     assert not node.core.drain.progress().done
@@ -164,10 +164,10 @@ def test_ring_change_withdraws_the_announced_completion():
     node = announcing_completion()
     node.mark(D, REMOVED)
     node.update_ring()
-    assert not node.members.own_claim.is_drain_complete
+    assert not node.members.own_record.is_drain_complete
     node.fire("drain")
     assert answer_poll(node) == ["drained"]
-    assert node.members.own_claim.is_drain_complete
+    assert node.members.own_record.is_drain_complete
 
 
 def restarted_after_completion() -> ScriptedNode:
@@ -184,16 +184,16 @@ def test_undo_waits_until_two_owners_have_learned_that_the_completion_is_withdra
     node.replies.clear()
     node.ask(DrainCommand(False))
     poll, second_poll, *_ = node.sends(DrainAsk)
-    assert poll.packet.claims == (node.members.own_claim,)
-    assert node.members.own_claim.might_have_unique_writes
+    assert poll.packet.records == (node.members.own_record,)
+    assert node.members.own_record.might_have_unique_writes
     for send in earlier_polls:
         node.receive(send.to, DrainAnswer(send.packet.body.number, "", (), ()))
     for send in (poll, poll, second_poll):
-        assert (node.replies, node.members.own_claim.on_ring) == ([], False)
+        assert (node.replies, node.members.own_record.on_ring) == ([], False)
         node.receive(send.to, DrainAnswer(send.packet.body.number, "", (), ()))
-    assert (node.replies, node.members.own_claim.on_ring) == ([None], True)
+    assert (node.replies, node.members.own_record.on_ring) == ([None], True)
     node.restart()
-    assert node.members.own_claim.on_ring
+    assert node.members.own_record.on_ring
 
 
 def test_owner_responds_to_an_undo_only_when_its_disk_has_stored_it():
@@ -217,7 +217,7 @@ def test_undo_is_refused_if_no_owner_responds(drained):
     assert node.replies[-1].error == "too few members"
     for send in node.sends(DrainAsk):
         node.receive(send.to, DrainAnswer(send.packet.body.number, "", (), ()))
-    assert not node.members.own_claim.on_ring
+    assert not node.members.own_record.on_ring
 
 
 def test_undo_is_refused_at_once_while_all_owners_are_dead_until_they_are_forgotten():
@@ -226,10 +226,10 @@ def test_undo_is_refused_at_once_while_all_owners_are_dead_until_they_are_forgot
         node.mark(name, DEAD)
     node.ask(DrainCommand(False))
     assert node.replies[-1].error == "too few members"
-    assert not node.members.own_claim.might_have_unique_writes
+    assert not node.members.own_record.might_have_unique_writes
     node.ask(ForgetCommand((B, C, D)))
     node.ask(DrainCommand(False))
-    assert node.members.own_claim.on_ring
+    assert node.members.own_record.on_ring
 
 
 @pytest.mark.parametrize("interruption", ["failures", "signal", "crash"])
@@ -244,7 +244,7 @@ def test_drained_node_stays_off_the_ring_after_an_interrupted_leave(interruption
         node.ask(StopCommand())
     else:
         node.restart()
-    assert node.members.own_claim.draining
+    assert node.members.own_record.draining
     assert not node.core.drain.is_leaving
 
 
@@ -253,7 +253,7 @@ def test_drained_node_returns_to_the_ring_after_a_complete_leave():
     node.ask(LeaveCommand())
     node.fire("drain")
     node.restart()
-    assert node.members.own_claim.on_ring
+    assert node.members.own_record.on_ring
 
 
 def test_drain_waits_for_its_rooms():
@@ -277,7 +277,7 @@ def test_data_is_given_up_only_with_a_durable_mark(full, discarded):
     node = draining(LeaveCommand(), (A, B, C))
     node.disk.full = full
     answer_poll(node)
-    own = node.members.own_claim
+    own = node.members.own_record
     assert (own.state, own.draining, bool(node.disk.meta("left"))) == (LEFT, discarded, discarded)
 
 
@@ -316,10 +316,10 @@ def test_no_command_changes_a_leave_whose_drain_is_complete(command):
     with node.slow_disk():
         assert answer_poll(node) == ["drained"]
         node.ask(command)  # The mark is still being stored.
-    announced = node.members.own_claim
+    announced = node.members.own_record
     assert announced.has_left_drained
     node.ask(command)
-    assert node.members.own_claim == announced
+    assert node.members.own_record == announced
     node.fire("left")
     assert (node.replies, node.halts) == ([None] * 3, ["left"])
 
@@ -346,7 +346,7 @@ def test_departed_member_exchanges_no_data_until_its_return_is_known():
     """No node waits for such a member before it removes a tombstone."""
     node = ScriptedNode()
     node.mark(B, LEFT, draining=True)
-    new_epoch = node.members.claims[B].epoch + 1
+    new_epoch = node.members.records[B].epoch + 1
     node.receive(B, ReplicaWrite(7, 0, KEY, OLD), epoch=new_epoch)
     node.receive(B, ReplicaRead(9, 0, KEY), epoch=new_epoch)  # B would store what it reads.
     assert node.messages(ReplicaValue) == []
@@ -376,6 +376,6 @@ def test_owner_that_has_begun_to_drain_does_not_count_for_an_undo():
     leaving, *staying = node.sends(DrainAsk)
     node.mark(leaving.to, ALIVE, draining=True)
     for send in (leaving, *staying):
-        assert not node.members.own_claim.on_ring
+        assert not node.members.own_record.on_ring
         node.receive(send.to, DrainAnswer(send.packet.body.number, "", (), ()))
-    assert node.members.own_claim.on_ring
+    assert node.members.own_record.on_ring

@@ -66,7 +66,7 @@ def test_drained_members_block_nothing_while_an_outdated_ring_lists_them():
 def test_drained_members_block_again_after_their_rollback():
     node = restarted_owner()
     for name in (D, E):
-        node.mark(name, DEAD, epoch=node.members.claims[name].epoch + 1, guards_undo=False)
+        node.mark(name, DEAD, epoch=node.members.records[name].epoch + 1, guards_undo=False)
     node.restart()
     assert not is_absence_proven(node)
 
@@ -74,7 +74,7 @@ def test_drained_members_block_again_after_their_rollback():
 def test_guard_that_an_older_peer_has_dropped_is_learned_from_the_same_incarnation():
     node = restarted_owner(ALIVE, guards_undo=False)
     for name in (D, E):
-        node.mark(name, ALIVE, incarnation=node.members.claims[name].incarnation, guards_undo=True)
+        node.mark(name, ALIVE, incarnation=node.members.records[name].incarnation, guards_undo=True)
     node.restart()
     assert is_absence_proven(node)
 
@@ -105,7 +105,7 @@ def test_owners_that_missed_an_undo_deny_no_acknowledged_write(absent, is_erased
     world = WrittenWorld(4, 3)
     world.call("n4", DrainCommand(True))
     world.run(10)
-    assert world.live()[0].members.claims["n4"].is_drain_complete
+    assert world.live()[0].members.records["n4"].is_drain_complete
     for name in absent:
         world.kill(name)
     world.run(3)

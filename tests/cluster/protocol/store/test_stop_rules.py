@@ -8,7 +8,7 @@ from cluster.protocol.inputs import DrainCommand, LeaveCommand, StopCommand
 from cluster.protocol.membership.departures import reason_to_stay
 from cluster.protocol.messages import GetRequest, PushPull, PutRequest, ReplicaWrite, ReplicaWritten
 from masterless import RequestError, Simulation
-from tests.cluster.protocol.membership.lone_node import claim
+from tests.cluster.protocol.membership.lone_node import member_record
 from tests.support.scripted import ALIVE, DEAD, KEY, OLD, REMOVED, A, B, C, D, ScriptedNode
 from tests.support.world import World
 from tests.system.procedures.shutdowns import Shutdown
@@ -24,7 +24,7 @@ def test_stopping_node_stays_on_the_ring_with_its_data_and_rejects_new_requests(
     node.ask(PutRequest(KEY, b"late"))
     assert node.reply().status == 503
     node.fire("stop")
-    own = node.members.own_claim
+    own = node.members.own_record
     assert (node.halts, own.has_stopped, own.on_ring) == (["stopped"], True, True)
     node.restart()
     assert node.stored() == OLD
@@ -49,7 +49,7 @@ def test_stop_cancels_an_unfinished_leave():
     node = ScriptedNode()
     node.ask(LeaveCommand())
     node.ask(StopCommand())
-    own = node.members.own_claim
+    own = node.members.own_record
     assert (node.replies[0].error, own.has_stopped, own.on_ring) == ("undone", True, True)
 
 
@@ -58,7 +58,7 @@ def test_teaching_profile_removes_a_crashed_member_but_no_stopped_one(accuser, s
     node = ScriptedNode()
     node.mark(B, DEAD, accuser=accuser)
     node.fire("evict", B)
-    assert node.members.claims[B].state is state
+    assert node.members.records[B].state is state
 
 
 @pytest.mark.parametrize("profile", [LOCAL, LAN], ids=["local", "lan"])
@@ -98,7 +98,7 @@ def test_dead_members_do_not_count_towards_the_remaining_quorum(command):
     for name in (C, D):
         node.mark(name, DEAD)
     node.ask(command)
-    assert (node.reply().error, node.members.own_claim.on_ring) == ("too few members", True)
+    assert (node.reply().error, node.members.own_record.on_ring) == ("too few members", True)
 
 
 def test_leave_is_cancelled_if_concurrent_drains_leave_too_few():
@@ -106,7 +106,7 @@ def test_leave_is_cancelled_if_concurrent_drains_leave_too_few():
     node.ask(LeaveCommand())
     node.mark(B, ALIVE, draining=True)
     node.fire("drain")
-    assert (node.reply().error, node.members.own_claim.on_ring) == ("undone", True)
+    assert (node.reply().error, node.members.own_record.on_ring) == ("undone", True)
 
 
 def test_drained_node_stays_drained_if_it_restarts_before_its_peers():
@@ -116,12 +116,12 @@ def test_drained_node_stays_drained_if_it_restarts_before_its_peers():
     for name in (B, C):
         node.mark(name, DEAD)
     node.fire("drain")
-    assert node.members.own_claim.draining
+    assert node.members.own_record.draining
 
 
 # --- an empty node -----------------------------------------------------------------------------------
 
-SEEDS = (claim(B).gossip, claim(C).gossip)
+SEEDS = (member_record(B).gossip, member_record(C).gossip)
 
 
 def empty_node() -> ScriptedNode:
@@ -131,7 +131,9 @@ def empty_node() -> ScriptedNode:
 
 
 def respond(node: ScriptedNode, peer, *, has_data: bool) -> None:
-    view = PushPull((claim(peer),), True, True, claim(peer).gossip, 1, has_data=has_data)
+    view = PushPull(
+        (member_record(peer),), True, True, member_record(peer).gossip, 1, has_data=has_data
+    )
     node.receive(peer, view)
 
 
@@ -202,7 +204,7 @@ def test_worker_that_is_cut_off_as_it_joins_reports_no_key_as_missing():
     keys = [b"k%d" % number for number in range(40)]
     assert {world.call("n1", PutRequest(key, b"v")).outcome for key in keys} == {"ok"}
     world.start("n4", ("n1",))
-    world.until(lambda: len(world.node("n4").members.claims) == 4, 1)
+    world.until(lambda: len(world.node("n4").members.records) == 4, 1)
     world.partition(founders, ("n4",))
     world.run(10)
     world.kill("n2")

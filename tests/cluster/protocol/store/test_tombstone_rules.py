@@ -266,7 +266,7 @@ def test_confirmation_of_a_failed_round_does_not_erase_the_close_of_a_room():
 def stored_commit_counts(node: ScriptedNode) -> list[int]:
     """Restart a node from its original disk, and return the counts that it knows of B and C."""
     node.restart(is_original=True)
-    return [node.members.disks.highest_commit_count(node.members.claims[n]) for n in (B, C)]
+    return [node.members.disks.highest_commit_count(node.members.records[n]) for n in (B, C)]
 
 
 def test_proposer_stores_the_commit_counts_of_the_confirmations():
@@ -289,7 +289,7 @@ def test_member_reports_its_commit_count_and_stores_that_of_the_proposer():
 
 def test_tombstones_stay_while_the_old_disk_of_a_member_would_be_accepted():
     node = with_tombstones()
-    later = node.members.claims[C].epoch + 1
+    later = node.members.records[C].epoch + 1
     node.mark(C, ALIVE, epoch=later, disk=later)
     node.fire("reap")
     assert node.recipients(ReapAsk) == []
@@ -302,7 +302,7 @@ def test_tombstones_stay_while_the_old_disk_of_a_member_would_be_accepted():
 
 def test_removal_waits_for_a_process_whose_commit_count_cannot_be_stored():
     node = with_tombstones()
-    number, unknown = propose(node).number, node.members.claims[C].epoch + 1
+    number, unknown = propose(node).number, node.members.records[C].epoch + 1
     node.receive(B, ReapAnswer(number, (0,), (), commits=5))
     node.receive(C, ReapAnswer(number, (0,), (), commits=5), epoch=unknown)
     node.receive(C, ReapCommit(0, ROWS, commits=5), epoch=unknown)
@@ -312,7 +312,7 @@ def test_removal_waits_for_a_process_whose_commit_count_cannot_be_stored():
 def test_node_that_has_left_proposes_no_removal():
     node = with_tombstones()
     node.members.set_draining(draining=True)
-    node.members.roster.put(replace(node.members.own_claim, state=LEFT))
+    node.members.roster.put(replace(node.members.own_record, state=LEFT))
     node.now += 4 * GRACE_US
     node.fire("reap")
     assert node.recipients(ReapAsk) == []

@@ -29,7 +29,7 @@ from cluster.protocol.messages import (
 )
 from cluster.values.members import NodeId
 from cluster.values.snapshot import TransferRow
-from tests.cluster.protocol.membership.lone_node import EPOCH, claim
+from tests.cluster.protocol.membership.lone_node import EPOCH, member_record
 from tests.support.scripted import (
     ALIVE,
     DEAD,
@@ -416,7 +416,7 @@ def test_joining_node_finishes_no_transfer_before_it_has_found_a_member():
     node.restart(joins=True)
     node.handle(TimerFired(("ring",), node.now))
     assert (node.core.transfers.receiving, node.core.transfers.filled_ring()) == ({0}, "")
-    node.receive(B, PushPull((claim(B),), answer=True))
+    node.receive(B, PushPull((member_record(B),), answer=True))
     node.update_ring()
     send_page(node, B)
     assert node.core.transfers.filled_ring() == node.core.placement.ring.digest

@@ -40,7 +40,7 @@ def test_old_data_directory_that_starts_later_stays_out_of_a_new_cluster() -> No
     world.heal()
     world.start(old, ())
     world.run(5)
-    assert [node.name for node in world.live() if old in node.members.claims] == [old]
+    assert [node.name for node in world.live() if old in node.members.records] == [old]
 
 
 def wipe_failover_master() -> Mastered:

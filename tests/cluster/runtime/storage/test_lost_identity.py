@@ -13,7 +13,7 @@ from cluster.protocol.store.ring import partition_of
 from cluster.runtime.storage.commit_count import read_commit_count
 from cluster.runtime.storage.datadir import StoreError
 from cluster.runtime.storage.store import Store
-from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.members import Address, MemberRecord, MemberState, NodeId
 from tests.cluster.runtime.failures import raises_kind
 
 KEYS = [b"k%d" % number for number in range(20)]
@@ -29,10 +29,11 @@ def put(key: bytes, *, partitions: int = 64, author: str = "n1", own_name: str =
 
 def saved_state(*, peers: str = "", ring: str = "", complete: tuple[int, ...] = ()) -> PutMeta:
     address = Address("127.0.0.1:1")
-    claims = tuple(
-        Claim(NodeId(name), 1, 0, MemberState.ALIVE, address, address) for name in peers.split()
+    records = tuple(
+        MemberRecord(NodeId(name), 1, 0, MemberState.ALIVE, address, address)
+        for name in peers.split()
     )
-    state = SavedState(claims, tuple(map(NodeId, ring.split())), complete)
+    state = SavedState(records, tuple(map(NodeId, ring.split())), complete)
     return PutMeta(SAVED_STATE, state.to_bytes())
 
 

@@ -32,7 +32,7 @@ from cluster.sim.invariants.nodes import (
 )
 from cluster.sim.invariants.responses import ResponseInvariant
 from cluster.sim.simulator import World
-from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.members import Address, MemberRecord, MemberState, NodeId
 from cluster.values.snapshot import OperationRates, RingTable
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
@@ -115,8 +115,8 @@ def fact(payload: Payload, node: NodeId = N1, epoch: int = 5, seq: int = 1) -> F
     return Fact(node, epoch, seq, 0, 0, payload)
 
 
-def claim(name: NodeId, incarnation: int, state: MemberState) -> Claim:
-    return Claim(name, 5, incarnation, state, Address("10.0.0.1:1"), Address("10.0.0.1:2"))
+def member_record(name: NodeId, incarnation: int, state: MemberState) -> MemberRecord:
+    return MemberRecord(name, 5, incarnation, state, Address("10.0.0.1:1"), Address("10.0.0.1:2"))
 
 
 def pulse(incarnation: int) -> PulseReported:
@@ -169,19 +169,21 @@ def test_gap_in_fact_sequence_numbers_is_detected() -> None:
 
 
 def test_death_accepted_from_a_push_pull_is_detected() -> None:
-    dead = MemberChanged(claim(N2, 0, MemberState.DEAD), MemberState.ALIVE, "pushpull", N3)
+    dead = MemberChanged(member_record(N2, 0, MemberState.DEAD), MemberState.ALIVE, "pushpull", N3)
     finds("membership", lambda: judge_of_words().on_fact(fact(dead)))
 
 
 def test_regressing_member_state_is_detected() -> None:
     words = judge_of_words()
-    words.on_fact(fact(MemberChanged(claim(N2, 4, MemberState.DEAD), None, "gossip", N3), seq=1))
-    back = MemberChanged(claim(N2, 3, MemberState.ALIVE), MemberState.DEAD, "gossip", N3)
+    words.on_fact(
+        fact(MemberChanged(member_record(N2, 4, MemberState.DEAD), None, "gossip", N3), seq=1)
+    )
+    back = MemberChanged(member_record(N2, 3, MemberState.ALIVE), MemberState.DEAD, "gossip", N3)
     finds("membership", lambda: words.on_fact(fact(back, seq=2)))
 
 
 def test_incarnation_raised_by_another_node_is_detected() -> None:
-    raised = MemberChanged(claim(N2, 4, MemberState.ALIVE), None, "gossip", N3)
+    raised = MemberChanged(member_record(N2, 4, MemberState.ALIVE), None, "gossip", N3)
     judge_of_words(own=4).on_fact(fact(raised))
     finds("incarnations", lambda: judge_of_words(own=3).on_fact(fact(raised)))
 

@@ -72,8 +72,8 @@ class Nodes:
     def wait_until_dead(self, name: str) -> None:
         def is_dead() -> bool:
             snapshot = send_command(self.at["n1"], "GET", "/snapshot", result_field="payload")
-            claims = [member["claim"] for member in snapshot["members"]]
-            return any(c["name"] == name and c["state"] >= MemberState.DEAD for c in claims)
+            records = [member["claim"] for member in snapshot["members"]]
+            return any(c["name"] == name and c["state"] >= MemberState.DEAD for c in records)
 
         wait_until(is_dead)
 

@@ -41,7 +41,9 @@ def snapshots() -> dict[str, Fact]:
         name = fact.node
         assert isinstance(fact.payload, SnapshotTaken)
         members = tuple(
-            replace(each, claim=replace(each.claim, http_address=Address(f"{each.claim.name}:1")))
+            replace(
+                each, record=replace(each.record, http_address=Address(f"{each.record.name}:1"))
+            )
             for each in fact.payload.members
         )
         payload = replace(fact.payload, members=members, http_address=Address(f"{name}:1"))

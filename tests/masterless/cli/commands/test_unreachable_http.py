@@ -12,7 +12,7 @@ from cluster.observe.health.problems.nodes.unread_nodes import api_failure_text
 from cluster.observe.health.verdict import verdict
 from cluster.runtime.clock import now
 from cluster.runtime.http_api.http_client import HANGS, OVERLOADED, REFUSES
-from cluster.values.members import Address, Claim, MemberState, NodeId
+from cluster.values.members import Address, MemberRecord, MemberState, NodeId
 from cluster.values.observer.request_failures import RequestFailure
 from cluster.values.snapshot import KnownMember
 from cluster.version import VERSION
@@ -72,7 +72,9 @@ def test_failing_http_api_is_retried_before_it_is_reported(
             error.failure = RequestFailure("timeout", at)
             raise error
         known = tuple(
-            KnownMember(Claim(NodeId(f"n{n}"), 1, 0, MemberState.ALIVE, *places(n)), now(), now())
+            KnownMember(
+                MemberRecord(NodeId(f"n{n}"), 1, 0, MemberState.ALIVE, *places(n)), now(), now()
+            )
             for n in (1, 2, 3)
         )
         name, (gossip, http_address) = NodeId(f"n{at[-1]}"), places(int(at[-1]))

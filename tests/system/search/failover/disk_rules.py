@@ -111,4 +111,4 @@ class MasterDiskRules:
 
 
 def _disk_id(host: Host) -> DiskId:
-    return host.name, host.node.members.claims[host.name].directory_epoch
+    return host.name, host.node.members.records[host.name].directory_epoch

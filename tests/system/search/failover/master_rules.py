@@ -94,7 +94,7 @@ class MasterRules:
         self._require(is_durable, "term-not-durable", f"{step.name} uses term {term} too early")
 
     def _check_conflict(self, step: Step, _heartbeat: Heartbeat) -> None:
-        is_member = step.sender in step.host.node.members.claims
+        is_member = step.sender in step.host.node.members.records
         if step.name in self._leading and is_member and self._is_same_cluster(step):
             stays = step.host.node.policy.rule().leads
             self._require(

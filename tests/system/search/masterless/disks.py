@@ -154,8 +154,8 @@ class DiskChecks:
             name
             for host in hosts.values()
             if host.running
-            for name, claim in host.node.members.claims.items()
-            if not (claim.has_left_drained or claim.is_forcibly_removed)
+            for name, record in host.node.members.records.items()
+            if not (record.has_left_drained or record.is_forcibly_removed)
         }
         copies = self.counted_copies(key)
         holders = members.intersection(copies)

@@ -33,9 +33,9 @@ class DrainRules:
     def _check_undo(self, step: Step) -> None:
         """Check that a node returns to the ring only if an owner expects it to have writes again."""
         owners = set(step.host.node.members.ring_members()) - {step.name}
-        claims = [self._processes[name].members.claims.get(step.name) for name in owners]
+        records = [self._processes[name].members.records.get(step.name) for name in owners]
         self._require(
-            not claims or not all(claim and claim.is_drain_complete for claim in claims),
+            not records or not all(record and record.is_drain_complete for record in records),
             "drain-undone-in-secret",
             f"{step.name} undoes its drain, which all of {sorted(owners)} take for complete",
         )

@@ -91,4 +91,4 @@ class DrainOperator(Operator):
 
     def _is_drained(self, name: str) -> bool:
         node = self._world.host(name).node
-        return node is not None and node.members.own_claim.is_drain_complete
+        return node is not None and node.members.own_record.is_drain_complete

@@ -106,7 +106,7 @@ class LossRules:
 
     def _needless_losses(self) -> list[Loss]:
         in_use = {
-            (node.name, node.members.own_claim.disk) for node in self._cluster.running_nodes()
+            (node.name, node.members.own_record.disk) for node in self._cluster.running_nodes()
         }
         losses = self._open_losses()
         emptied = self._restarted_blank.union(loss.node for loss in self._faults.losses)
@@ -143,7 +143,7 @@ class LossRules:
     def _on_step(self, step: Step) -> None:
         if type(step.cause) is Booted and step.cause.last_epoch and not step.cause.commits:
             self._restarted_blank.add(step.name)
-        if (own := step.host.node.members.own_claim).draining:
+        if (own := step.host.node.members.own_record).draining:
             self._drained_disks.add((own.name, own.disk))
         for loss in step.host.node.transfers.losses.records:
             identity = loss.partition, loss.holders, loss.serial
@@ -155,8 +155,10 @@ class LossRules:
 
     def _check_cause(self, step: Step, loss: Loss) -> None:
         """Check that damage, an unfinished drain or an empty start explains a new loss."""
-        claims = step.host.node.members.claims.values()
-        is_any_draining = any(claim.draining and not claim.is_drain_complete for claim in claims)
+        records = step.host.node.members.records.values()
+        is_any_draining = any(
+            record.draining and not record.is_drain_complete for record in records
+        )
         count_sources = partial(self._history.transfers.count_complete_sources, step)
         self._require(
             len(self._faults.losses) > self._repaired_count

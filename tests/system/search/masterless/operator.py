@@ -181,8 +181,8 @@ class Operator(Faults):
         for name, node in nodes.items():
             ignoring = [other for other in nodes.values() if _has_forgotten(node, other)]
             for other in ignoring:
-                claim = other.members.claims.get(name)
-                if claim is None or not claim.is_forcibly_removed:  # Otherwise, they never meet.
+                record = other.members.records.get(name)
+                if record is None or not record.is_forcibly_removed:  # Otherwise, they never meet.
                     self._check_may_ignore(node, other)
             if ignoring:
                 minority.append(name)
@@ -196,8 +196,8 @@ class Operator(Faults):
             for name, peer in self._running_nodes().items()
             if forgotten.members.is_alive(name) and not _has_forgotten(peer, forgotten)
         ]
-        claims = forgetter.members.claims
-        if not any(is_voucher(claims.get(peer.name), peer.members.own_claim) for peer in side):
+        records = forgetter.members.records
+        if not any(is_voucher(records.get(peer.name), peer.members.own_record) for peer in side):
             raise InvariantBrokenError(
                 "forgotten-node-never-exits",
                 f"{forgetter.name} has forgotten {forgotten.name}, which still runs although it "
@@ -207,6 +207,6 @@ class Operator(Faults):
 
 def _has_forgotten(node: Node, other: Node) -> bool:
     """Return whether a node has forgotten the data directory with which another node runs."""
-    claim = node.members.claims.get(other.name)
-    is_forgotten = claim is not None and claim.is_forcibly_removed
-    return is_forgotten and other.members.own_claim.disk < claim.disk
+    record = node.members.records.get(other.name)
+    is_forgotten = record is not None and record.is_forcibly_removed
+    return is_forgotten and other.members.own_record.disk < record.disk

@@ -34,11 +34,11 @@ def has_agreed_to_reap(host: Host, key: bytes, context: Context) -> bool:
 
 def _members_with_data(step: Step) -> set[str]:
     """Return the members that a node knows, except those that can only return with an empty disk."""
-    claims = step.host.node.members.claims
+    records = step.host.node.members.records
     return {
         name
-        for name, claim in claims.items()
-        if not (claim.has_left_drained or claim.is_forcibly_removed)
+        for name, record in records.items()
+        if not (record.has_left_drained or record.is_forcibly_removed)
     }
 
 
@@ -182,7 +182,7 @@ class ReapingRules:
         is_forgotten = (
             self._history.world.host(step.sender).disk in self._history.faults.forgotten_disks
         )
-        return is_forgotten and not step.host.node.members.claims[step.sender].is_forcibly_removed
+        return is_forgotten and not step.host.node.members.records[step.sender].is_forcibly_removed
 
     def _check_no_deleted_value(self, name: str, key: bytes, versions: Versions) -> None:
         self._require(

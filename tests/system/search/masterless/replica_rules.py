@@ -244,9 +244,11 @@ class ReplicaRules:
         queried = {*read.values, *({step.name} & set(read.ring.members))}
         silent = [
             name
-            for name, claim in node.members.claims.items()
+            for name, record in node.members.records.items()
             if name not in queried
-            and not (claim.is_drain_complete or claim.has_left_drained or claim.is_forcibly_removed)
+            and not (
+                record.is_drain_complete or record.has_left_drained or record.is_forcibly_removed
+            )
         ]
         self._require(
             len(silent) >= min(self._history.options.write_quorum, node.placement.ring.replicas)

@@ -236,7 +236,7 @@ class TransferRules:
         needed = max(1, ring.replicas - node.config.data.write_quorum + 1)
         live = set(node.members.peers(ALIVE)) - _revived_after(step, fact)
         candidates = {*ring.owners[fact.partition], *live} - {step.name}
-        has_asked_all = candidates <= partition.sources.keys() and len(node.members.claims) > 1
+        has_asked_all = candidates <= partition.sources.keys() and len(node.members.records) > 1
         self._require(
             sum(partition.sources.values()) >= needed or has_asked_all,
             "transfer-ends-early",
@@ -270,4 +270,4 @@ def _revived_after(step: Step, fact: PartitionFilled) -> set[NodeId]:
     """Return the members that only a later update in the same packet has marked as alive."""
     facts = [effect.fact.payload for effect in step.effects if type(effect) is Emit]
     changes = (each for each in facts[facts.index(fact) :] if type(each) is MemberChanged)
-    return {change.claim.name for change in changes if change.old is not ALIVE}
+    return {change.record.name for change in changes if change.old is not ALIVE}

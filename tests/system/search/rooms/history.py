@@ -104,11 +104,14 @@ class RoomHistory(History):
         self._has_any_left |= halt.kind == "left"
 
     def _on_member_changed(self, step: Step, fact: MemberChanged) -> None:
-        self._has_any_drained |= fact.claim.draining
+        self._has_any_drained |= fact.record.draining
         if step.name in self._nodes_missing_quorum:
             self._missed_quorum_at = self.world.now
-        claims = step.host.node.members.claims.values()
-        if sum(each.state is not ALIVE or each.draining for each in claims) >= self.write_quorum:
+        member_records = step.host.node.members.records.values()
+        if (
+            sum(each.state is not ALIVE or each.draining for each in member_records)
+            >= self.write_quorum
+        ):
             self._nodes_missing_quorum.add(step.name)
         else:
             self._nodes_missing_quorum.discard(step.name)

@@ -54,8 +54,8 @@ class RestartedCluster(DrillCluster):
         node = self.running[0]
         self.world.ask(node, ForgetCommand(names), lambda _response: None)
         self.simulation.run(5)
-        claims = self.world.host(node).node.members.claims
-        assert all(claims[name].is_forcibly_removed for name in names)
+        records = self.world.host(node).node.members.records
+        assert all(records[name].is_forcibly_removed for name in names)
 
     def entry(self, *unread: str):
         self.simulation.run(3)

@@ -207,7 +207,7 @@ def without_the_undo_guard(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
         Membership,
         "_gossip_own_record",
-        lambda members, claim: announce(members, replace(claim, guards_undo=False)),
+        lambda members, record: announce(members, replace(record, guards_undo=False)),
     )
 
 

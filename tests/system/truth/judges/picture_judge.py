@@ -235,8 +235,8 @@ class Judge:
 
     def news(self, meaning: Meaning) -> bool:
         def holds(source: NodeId, target: NodeId) -> bool:
-            claims = (claim for each in self.delivered(source, target) for claim in each.claims)
-            return any((c.name, c.state.label) == (meaning.about, meaning.code) for c in claims)
+            records = (record for each in self.delivered(source, target) for record in each.records)
+            return any((c.name, c.state.label) == (meaning.about, meaning.code) for c in records)
 
         learners = meaning._replace(nodes=meaning.targets, targets=())
         return self.every_pair(meaning, holds) and self.opinion(learners)

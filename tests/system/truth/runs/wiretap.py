@@ -30,7 +30,7 @@ from tests.system.truth.runs.schedules import ScheduleRun
 class Message(NamedTuple):
     at: int
     body: Any
-    claims: tuple
+    records: tuple
 
 
 class Gain(NamedTuple):
@@ -219,8 +219,8 @@ class Wiretap:
 
     def _record(self, table, target: NodeId, packet) -> None:
         for body in _bodies_of(packet):
-            claims = (*packet.claims, *getattr(body, "claims", ()))
-            table[packet.sender, target].append(Message(self.world.now, body, claims))
+            records = (*packet.records, *getattr(body, "records", ()))
+            table[packet.sender, target].append(Message(self.world.now, body, records))
 
     def _on_ask(self, name: NodeId, request, then) -> None:
         call = Call(self.world.now, name, request)
@@ -278,8 +278,11 @@ class Wiretap:
         )
         if (node := host.node) is None:
             return
-        yield "opinions", {name: claim.state.label for name, claim in node.members.claims.items()}
-        yield "incarnation", node.members.own_claim.incarnation
+        yield (
+            "opinions",
+            {name: record.state.label for name, record in node.members.records.items()},
+        )
+        yield "incarnation", node.members.own_record.incarnation
         yield "view", node.members.digest()
         yield "ring", node.placement.ring
         yield "draining", node.drain.is_active

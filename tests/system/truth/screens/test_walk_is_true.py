@@ -118,7 +118,7 @@ def test_stops_draw_all_gossip_and_the_comparisons() -> None:
     def note(fact: Fact) -> None:
         change = fact.payload
         if isinstance(change, MemberChanged) and change.reporter not in ("", fact.node):
-            told.add((fact.node, change.claim.state.label))
+            told.add((fact.node, change.record.state.label))
 
     run.world.watchers.append(note)
     run.run("pause n2", 2, "kill n2", 2).is_held = lambda fact: (

@@ -45,8 +45,8 @@ def row_of(frame, name):
 def forty_nodes():
     def accuse(teller):
         for name in teller.names[:30]:
-            claim = teller.claim("n40", DEAD_STATE, name)
-            teller.believe(name, START + 5 * SECOND, claim, "timer", name)
+            record = teller.member_record("n40", DEAD_STATE, name)
+            teller.believe(name, START + 5 * SECOND, record, "timer", name)
 
     return Scene(fold(ClusterView(), lively(accuse, 40)), START + 5 * SECOND)
 

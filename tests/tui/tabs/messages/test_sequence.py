@@ -194,7 +194,7 @@ def test_wall_is_drawn_only_for_a_story_that_did_not_cross_the_split() -> None:
 
 def test_detection_shows_suspect_before_dead() -> None:
     decisions = [row.fact.payload for row in diagram_of(death()).rows if row.shape == "decision"]
-    states = [each.claim.state for each in decisions if isinstance(each, MemberChanged)]
+    states = [each.record.state for each in decisions if isinstance(each, MemberChanged)]
     assert states == [MemberState.SUSPECT, MemberState.DEAD]
 
 

@@ -225,10 +225,10 @@ def isolated() -> ClusterView:
         teller.say(LAB, at, FaultInjected("isolate", n2))
         others = [n for n in teller.names if n != n2]
         for delay, state in ((500, SUSPECT), (1_600, DEAD_STATE)):
-            claim = teller.claim(n2, state, "n1")
-            teller.spread(at + delay * MS, claim, [(i * 20, n, "") for i, n in enumerate(others)])
+            record = teller.member_record(n2, state, "n1")
+            teller.spread(at + delay * MS, record, [(i * 20, n, "") for i, n in enumerate(others)])
             for i, other in enumerate(others):
-                mine = teller.claim(other, state, n2)
+                mine = teller.member_record(other, state, n2)
                 teller.believe(n2, at + (delay + 400 + i * 50) * MS, mine, "timer", n2)
         teller.beat(at, at + 3 * SECOND)
 
@@ -255,8 +255,10 @@ def test_a_join_names_the_joiner() -> None:
         teller.epoch[n6] = teller.incarnation[n6] = 0
         teller.start(n6, at)
         for index, other in enumerate(teller.names):
-            teller.believe(n6, at + (200 + index) * MS, teller.claim(other, ALIVE), "pushpull")
-            teller.believe(other, at + (300 + index) * MS, teller.claim(n6, ALIVE))
+            teller.believe(
+                n6, at + (200 + index) * MS, teller.member_record(other, ALIVE), "pushpull"
+            )
+            teller.believe(other, at + (300 + index) * MS, teller.member_record(n6, ALIVE))
 
     view = fold(ClusterView(), lively(late))
     assert view.disagreements[-1].text == "n6 joins"
