@@ -66,7 +66,7 @@ class RoomWorkload(Struct, frozen=True):
     players: int = 0
     think_us: int = 0
     mailbox_max: int = 0
-    claims_parallel: int = 0
+    acquisitions_parallel: int = 0
     moves_parallel: int = 0
 
     def rooms(self) -> list[SimulatedRoom]:
@@ -90,7 +90,7 @@ class RoomWorkload(Struct, frozen=True):
         return replace(
             defaults,
             mailbox_max=self.mailbox_max,
-            claims_parallel=self.claims_parallel,
+            acquisitions_parallel=self.acquisitions_parallel,
             moves_parallel=self.moves_parallel,
         )
 
@@ -98,7 +98,7 @@ class RoomWorkload(Struct, frozen=True):
         return (
             f"{self.count} rooms, {self.hosts} hosts, {self.players} players, think time "
             f"{self.think_us // MS} ms, mailbox size {self.mailbox_max}, "
-            f"{self.claims_parallel} concurrent claims, {self.moves_parallel} concurrent "
+            f"{self.acquisitions_parallel} concurrent claims, {self.moves_parallel} concurrent "
             "moves"
         )
 
@@ -121,7 +121,7 @@ def random_room_workload(seed: int, count: int | None, *, nonempty: bool) -> Roo
         players=rng.randint(4, 9),
         think_us=rng.choice((100, 200, 400)) * MS,
         mailbox_max=rng.choice((256, 256, 4)),
-        claims_parallel=rng.choice((32, 32, 2)),
+        acquisitions_parallel=rng.choice((32, 32, 2)),
         moves_parallel=rng.choice((8, 8, 1)),
     )
     return workload if count else NO_ROOMS

@@ -1,9 +1,9 @@
 """The identity of a room's state, which lets every node recognize the state of a closed room.
 
-A fencing token can't do that. The other side of a network split can claim a room with a higher token
+A fencing token can't do that. The other side of a network split can acquire a room with a higher token
 than the one that closes it, and a reopened room has the same name as the closed one.
 
-Each state therefore has the *openings* that it descends from. An opening is the token of the claim
+Each state therefore has the *openings* that it descends from. An opening is the token of the acquisition
 that created the room. A state has several if both sides of a split created the room and were merged.
 A close stores those openings in its tombstone, and every later checkpoint of the name repeats them. A
 state is *closed* if any tombstone, checkpoint or instance lists one of its openings as closed. Nodes

@@ -1,4 +1,4 @@
-"""The in-memory state of a claim, which makes this node the owner of a room (see `claims`)."""
+"""The in-memory state of an acquisition, which makes this node the owner of a room (see `acquirer`)."""
 
 from __future__ import annotations
 
@@ -66,9 +66,9 @@ class RoomAcquisition(Struct):
     """Number of the current attempt. Responses to earlier attempts are ignored."""
     tries: int = 0
     due: int = 0
-    """Time at which the claim is retried, or stops waiting for a handoff, in microseconds."""
+    """Time at which the acquisition is retried, or stops waiting for a handoff, in microseconds."""
     queued: bool = False
-    """Whether the claim is waiting for one of the `claims_parallel` slots."""
+    """Whether the acquisition is waiting for one of the `acquisitions_parallel` slots."""
     last_error: str = ""
     """Reason that the last attempt failed."""
     queue: deque[QueuedMessage] = field(default_factory=deque)
@@ -80,7 +80,7 @@ class RoomAcquisition(Struct):
     token_floor: int = 0
     """Highest token number that a caller has seen. The new token must be higher."""
     skip_read: bool = False
-    """Whether the claim started from a handoff, which contains the full state, so that the initial
+    """Whether the acquisition started from a handoff, which contains the full state, so that the initial
     read can be skipped.
     """
     revived: bool = False
@@ -90,8 +90,8 @@ class RoomAcquisition(Struct):
     receipts: Receipts = ()
     """The receipts in the room's record, as the current attempt read it."""
     predecessor: RoomProcess | None = None
-    """A stopped process of this node whose state the claim inherits. It has crashed with `keep="heir"`,
-    or can't continue without a complete claim.
+    """A stopped process of this node whose state the acquisition inherits. It has crashed with `keep="heir"`,
+    or can't continue without a complete acquisition.
     """
     read_at: int = 0
     """Time at which the current attempt began to read the record."""
@@ -110,7 +110,7 @@ class RoomAcquisition(Struct):
     superseded: Token = NO_TOKEN
     """The highest token before `promised`."""
     divergence: str = ""
-    """The reason why the room has to stop, once the claim has tried to store its states."""
+    """The reason why the room has to stop, once the acquisition has tried to store its states."""
     failed_merge: FailedMerge | None = None
     merge_stalls: int = 0
     chosen: Checkpoint | None = None
@@ -130,7 +130,7 @@ class RoomAcquisition(Struct):
         return any(message.request.act == "open" for message in self.queue)
 
     def lineages(self) -> list[Lineage]:
-        """Return the lineages of the states that the claim has received or inherited."""
+        """Return the lineages of the states that the acquisition has received or inherited."""
         inherited = [] if self.predecessor is None else [self.predecessor.lineage]
         return inherited + [received.lineage for received in self.handoffs]
 
@@ -147,7 +147,7 @@ class AcquiredRoom(Struct, frozen=True):
     state: Any
     context: Context
     handoffs: tuple[ReceivedHandoff, ...]
-    """The handoffs that the claim has considered."""
+    """The handoffs that the acquisition has considered."""
     receipts: Receipts = ()
     lineage: Lineage = NO_LINEAGE
     history: History = NO_HISTORY

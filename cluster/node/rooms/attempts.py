@@ -1,4 +1,4 @@
-"""Schedule the attempts of a node's claims (see `claims`), of which `claims_parallel` run at a time."""
+"""Schedule the attempts of a node's acquisitions (see `acquirer`), of which `acquisitions_parallel` run at a time."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from cluster.protocol.outbox import Outbox
 from cluster.values.rooms import NO_TOKEN, Token
 
 
-class ClaimAttempts:
-    """The open claims of a node, with their concurrency limit, their retries and their tokens."""
+class AcquisitionAttempts:
+    """The open acquisitions of a node, with their concurrency limit, their retries and their tokens."""
 
     def __init__(
         self,
@@ -30,40 +30,40 @@ class ClaimAttempts:
         self._begin = begin
         self.open: dict[str, RoomAcquisition] = {}
         self.on_record_missed: Callable[[str], None] = lambda _room: None
-        """Callback for an abandoned claim that might not have read the latest record of its room."""
+        """Callback for an abandoned acquisition that might not have read the latest record of its room."""
         self._active: set[str] = set()
         self._ready: deque[str] = deque()
-        """Names of the claims that are waiting for a slot, in arrival order."""
+        """Names of the acquisitions that are waiting for a slot, in arrival order."""
         self._starting = False
         self._token_numbers: dict[str, int] = {}
         """Highest token number that this node has tried for each room since it started."""
 
-    def start(self, claim: RoomAcquisition) -> None:
-        """Begin an attempt, or queue the claim until a slot is free."""
-        is_full = self._count_other_acquisitions(claim) >= self._config.claims_parallel
-        if is_full and claim.name not in self._active:
-            claim.step = "waiting"
-            self.enqueue(claim)
+    def start(self, acquisition: RoomAcquisition) -> None:
+        """Begin an attempt, or queue the acquisition until a slot is free."""
+        is_full = self._count_other_acquisitions(acquisition) >= self._config.acquisitions_parallel
+        if is_full and acquisition.name not in self._active:
+            acquisition.step = "waiting"
+            self.enqueue(acquisition)
             return
-        self._active.add(claim.name)
-        self._begin(claim)
+        self._active.add(acquisition.name)
+        self._begin(acquisition)
 
-    def _count_other_acquisitions(self, claim: RoomAcquisition) -> int:
+    def _count_other_acquisitions(self, acquisition: RoomAcquisition) -> int:
         """Return how many other rooms are being acquired, for checking whether the concurrency
-        limit lets `claim` start.
+        limit lets `acquisition` start.
 
-        If `claim` has received a room handoff, attempts that are still waiting for a handoff don't
+        If `acquisition` has received a room handoff, attempts that are still waiting for a handoff don't
         count. Otherwise, two nodes could deadlock, because the sender might need this handoff to
         finish before it can send the others.
         """
-        if not claim.handoffs:
+        if not acquisition.handoffs:
             return len(self._active)
         return sum(self.open[name].step != "bringing" for name in self._active)
 
-    def enqueue(self, claim: RoomAcquisition) -> None:
-        if not claim.queued:
-            claim.queued = True
-            self._ready.append(claim.name)
+    def enqueue(self, acquisition: RoomAcquisition) -> None:
+        if not acquisition.queued:
+            acquisition.queued = True
+            self._ready.append(acquisition.name)
 
     def start_queued(self) -> None:
         """Start queued attempts to acquire rooms until the concurrency limit is reached.
@@ -75,58 +75,60 @@ class ClaimAttempts:
         if self._starting:
             return
         self._starting = True
-        while self._ready and len(self._active) < self._config.claims_parallel:
-            claim = self.open.get(self._ready.popleft())
-            if claim is None:
+        while self._ready and len(self._active) < self._config.acquisitions_parallel:
+            acquisition = self.open.get(self._ready.popleft())
+            if acquisition is None:
                 continue
-            claim.queued = False
-            if claim.step == "waiting" and claim.due <= self._out.now:
-                self.start(claim)
+            acquisition.queued = False
+            if acquisition.step == "waiting" and acquisition.due <= self._out.now:
+                self.start(acquisition)
         self._starting = False
 
-    def is_superseded(self, claim: RoomAcquisition, attempt: int) -> bool:
+    def is_superseded(self, acquisition: RoomAcquisition, attempt: int) -> bool:
         """Return whether an attempt to acquire a room is obsolete, because it was abandoned or a
         newer attempt replaced it. `attempt` identifies the attempt.
         """
-        return claim.number != attempt or self.open.get(claim.name) is not claim
+        return acquisition.number != attempt or self.open.get(acquisition.name) is not acquisition
 
-    def release_slot(self, claim: RoomAcquisition) -> None:
+    def release_slot(self, acquisition: RoomAcquisition) -> None:
         """Let other rooms start while this room waits for its user-defined code to run. The room
         stops counting toward the limit on concurrent starts, so a slow worker doesn't delay
         built-in rooms.
         """
-        claim.step = "writing"
-        self._active.discard(claim.name)
+        acquisition.step = "writing"
+        self._active.discard(acquisition.name)
         self.start_queued()
 
-    def retake_slot(self, claim: RoomAcquisition) -> None:
-        self._active.add(claim.name)
+    def retake_slot(self, acquisition: RoomAcquisition) -> None:
+        self._active.add(acquisition.name)
 
-    def retry_with_backoff(self, claim: RoomAcquisition, reason: str = "") -> None:
+    def retry_with_backoff(self, acquisition: RoomAcquisition, reason: str = "") -> None:
         """Abandon the current attempt and schedule another with exponential backoff."""
-        claim.last_error = reason or claim.last_error
-        claim.tries += 1
-        claim.number += 1
-        claim.step = "waiting"
-        claim.quorum, claim.votes, claim.promised = None, (), NO_TOKEN
-        claim.due = self._out.now + (self._config.claim_retry_us << min(claim.tries - 1, 4))
-        self._active.discard(claim.name)
+        acquisition.last_error = reason or acquisition.last_error
+        acquisition.tries += 1
+        acquisition.number += 1
+        acquisition.step = "waiting"
+        acquisition.quorum, acquisition.votes, acquisition.promised = None, (), NO_TOKEN
+        acquisition.due = self._out.now + (
+            self._config.acquisition_retry_us << min(acquisition.tries - 1, 4)
+        )
+        self._active.discard(acquisition.name)
         self.start_queued()
 
-    def finish(self, claim: RoomAcquisition) -> None:
-        """End a claim whose room runs. The caller takes over its messages."""
-        self.open.pop(claim.name, None)
-        self._active.discard(claim.name)
+    def finish(self, acquisition: RoomAcquisition) -> None:
+        """End an acquisition whose room runs. The caller takes over its messages."""
+        self.open.pop(acquisition.name, None)
+        self._active.discard(acquisition.name)
 
-    def abandon(self, claim: RoomAcquisition, refusal: Refusal) -> None:
+    def abandon(self, acquisition: RoomAcquisition, refusal: Refusal) -> None:
         """Stop trying to acquire a room, and reject the room's queued messages with `refusal`."""
-        self.finish(claim)
-        claim.number += 1
-        for caller in (*claim.choosers, *(message.caller for message in claim.queue)):
+        self.finish(acquisition)
+        acquisition.number += 1
+        for caller in (*acquisition.choosers, *(message.caller for message in acquisition.queue)):
             self._runner.respond(caller, refusal)
-        claim.queue.clear()
-        if claim.has_new_record:
-            self.on_record_missed(claim.name)
+        acquisition.queue.clear()
+        if acquisition.has_new_record:
+            self.on_record_missed(acquisition.name)
 
     def next_token(self, room: str, floor: int) -> Token:
         """Return a new fencing token whose number is above `floor`."""

@@ -1,16 +1,16 @@
 """The majorities of a room without `merge`, which let only one of its instances acknowledge changes.
 
-The *voters* are the owners of the room's record. With `keep=checkpoint`, a claim has two rounds, as in
+The *voters* are the owners of the room's record. With `keep=checkpoint`, an acquisition has two rounds, as in
 Paxos (Lamport, "Paxos Made Simple", 2001):
 
-1. The claim stores its token on a majority, which then rejects older tokens. That is its *promise*.
-2. The claim reads a majority of the voters that have the promise, and so finds every acknowledged change.
+1. The acquisition stores its token on a majority, which then rejects older tokens. That is its *promise*.
+2. The acquisition reads a majority of the voters that have the promise, and so finds every acknowledged change.
    It stores the chosen state (`cluster.node.rooms.reconcile`) with its token as the new *ballot*.
 
 With one round, the old instance could acknowledge a change between the read and the write.
 
 The current owners alone aren't enough, because each side of a long split can remove the other side from
-its ring. A checkpoint therefore lists its voters, and the next write or claim needs a majority of them
+its ring. A checkpoint therefore lists its voters, and the next write or acquisition needs a majority of them
 too. After a ring change, one checkpoint lists both sets, and the next one lists only the new owners.
 
 A voter that is still receiving the partition, or has recorded its loss, doesn't count, because it might

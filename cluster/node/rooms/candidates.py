@@ -1,4 +1,4 @@
-"""Collect the states of a room that a claim knows of: checkpoints, handoffs and a local process.
+"""Collect the states of a room that an acquisition knows of: checkpoints, handoffs and a local process.
 
 A history can have gaps, because it is bounded, and because version 0.15 stores none. The versions of
 the room's record then supply some of the missing ancestry.
@@ -48,20 +48,20 @@ class Candidate(Struct, frozen=True):
 
 
 def find_candidates(
-    claim: RoomAcquisition, record: RoomRecord, process: RoomProcess | None = None
+    acquisition: RoomAcquisition, record: RoomRecord, process: RoomProcess | None = None
 ) -> list[Candidate]:
-    """Return the states that a claim knows of. The state of the running `process` is the first."""
+    """Return the states that an acquisition knows of. The state of the running `process` is the first."""
     found = [] if process is None else [_from_process(process)]
     for checkpoint in record.checkpoints:
         is_own = process is not None and checkpoint.token == process.token
         if checkpoint.state is not None and not is_own:
             found.append(Candidate(_with_history(checkpoint)))
-    for received in claim.handoffs:
+    for received in acquisition.handoffs:
         handoff = received.handoff
         sent = _with_history(received.checkpoint)
         found.append(Candidate(sent, handoff, handoff.context, handoff.saved))
-    if claim.predecessor is not None:
-        found.append(_from_process(claim.predecessor))
+    if acquisition.predecessor is not None:
+        found.append(_from_process(acquisition.predecessor))
     if len(found) == 1 or not any(each.history.has_gap_since(0) for each in found):
         return found  # This is the common case.
     return [_bridge_gaps(candidate, found, record) for candidate in found]

@@ -1,6 +1,6 @@
 """Apply a close to the states that have missed it (see `cluster.values.room_lineage`).
 
-A claim passes the room's record through `discard_closed_states` before it merges anything, so a closed
+An acquisition passes the room's record through `discard_closed_states` before it merges anything, so a closed
 state never enters a running room. An instance that missed the close can have left checkpoints beside
 the tombstone. The room's home deletes them, because the tombstone could otherwise never be reaped.
 """
@@ -40,7 +40,7 @@ from cluster.values.rooms import NO_TOKEN, Token, room_key
 
 
 class ClosedRooms:
-    """Discards the closed states that a claim finds, and deletes records for rooms that don't run."""
+    """Discards the closed states that an acquisition finds, and deletes records for rooms that don't run."""
 
     def __init__(self, out: Outbox, members: Membership, runner: RoomRunner) -> None:
         self._out = out
@@ -49,21 +49,23 @@ class ClosedRooms:
         self.on_closed: Callable[[RoomProcess], None] = lambda _process: None
         """Callback that stops a process whose room has been closed."""
 
-    def discard_closed_states(self, claim: RoomAcquisition, versions: Versions) -> RoomRecord:
-        """Discard the claim's closed states, stop a closed process, and return the parsed record."""
-        process = self._runner.running.get(claim.name)
-        lineages = claim.lineages() + ([process.lineage] if process is not None else [])
+    def discard_closed_states(self, acquisition: RoomAcquisition, versions: Versions) -> RoomRecord:
+        """Discard the acquisition's closed states, stop a closed process, and return the parsed record."""
+        process = self._runner.running.get(acquisition.name)
+        lineages = acquisition.lineages() + ([process.lineage] if process is not None else [])
         record = read_room_record(versions, join_closes(*(each.closed for each in lineages)))
-        for received in list(claim.handoffs):
+        for received in list(acquisition.handoffs):
             if _is_closed(received.lineage, received.handoff.context, record):
-                claim.handoffs.remove(received)
-                ack = RoomHandoffAck(claim.name, received.handoff.token, NO_TOKEN)
+                acquisition.handoffs.remove(received)
+                ack = RoomHandoffAck(acquisition.name, received.handoff.token, NO_TOKEN)
                 self._members.send(received.sender, ack)
-        crashed = claim.predecessor
+        crashed = acquisition.predecessor
         if crashed is not None and _is_closed(crashed.lineage, crashed.context, record):
-            claim.predecessor = None
-        if claim.chosen is not None and claim.chosen.known_lineage.is_closed_by(record.closed):
-            claim.chosen = None
+            acquisition.predecessor = None
+        if acquisition.chosen is not None and acquisition.chosen.known_lineage.is_closed_by(
+            record.closed
+        ):
+            acquisition.chosen = None
         # A process that is closing the room stops when its own delete has finished.
         if process is None or process.close_request is not None:
             return record
@@ -71,7 +73,9 @@ class ClosedRooms:
             self.on_closed(process)
         return record
 
-    def answer_repeats(self, claim: RoomAcquisition, record: RoomRecord) -> list[QueuedMessage]:
+    def answer_repeats(
+        self, acquisition: RoomAcquisition, record: RoomRecord
+    ) -> list[QueuedMessage]:
         """Answer the `open` requests that were applied before the room stopped, so that a late
         attempt doesn't open the room again.
 
@@ -80,7 +84,7 @@ class ClosedRooms:
         """
         calls = CallDeduplicator(record.versions.receipts)
         closers: list[QueuedMessage] = []
-        for message in list(claim.queue):
+        for message in list(acquisition.queue):
             request = message.request
             if request.act not in ("open", "close"):
                 continue
@@ -93,7 +97,7 @@ class ClosedRooms:
                 closers.append(message)
             else:
                 self._runner.respond(message.caller, RoomResponse(b"", self._out.name))
-            claim.queue.remove(message)
+            acquisition.queue.remove(message)
         return closers
 
     def delete_record(

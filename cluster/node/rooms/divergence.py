@@ -4,7 +4,7 @@ The home node stores all of the states in one record, under a token that fences 
 then rejects calls. A `states` request returns the states, and a `resolve` request continues with one of
 them. An `open` request tries the room's `merge` again, which might have been corrected.
 
-States that are too large for one record stay where they are, and the claim stays open to hold those
+States that are too large for one record stay where they are, and the acquisition stays open to hold those
 that are in memory. The record then lists only their histories, so that no node continues with one of them.
 
 The identifier of a state depends on all of the states. A user therefore never discards a state that has
@@ -48,26 +48,26 @@ def refusal_for_diverged_room(room: str, reason: str) -> Refusal:
 
 
 def record_failed_merge(
-    claim: RoomAcquisition, states: tuple[bytes, ...], result: JobResult
+    acquisition: RoomAcquisition, states: tuple[bytes, ...], result: JobResult
 ) -> bool:
-    """Record the failure of a merge job. Return False if the claim should try the merge again."""
-    claim.merge_stalls += result.is_timeout_or_fatal
-    if result.is_timeout_or_fatal and claim.merge_stalls < MERGE_STALLS_MAX:
+    """Record the failure of a merge job. Return False if the acquisition should try the merge again."""
+    acquisition.merge_stalls += result.is_timeout_or_fatal
+    if result.is_timeout_or_fatal and acquisition.merge_stalls < MERGE_STALLS_MAX:
         return False
-    claim.failed_merge = FailedMerge(states, f"its `merge` failed: {result.detail}")
+    acquisition.failed_merge = FailedMerge(states, f"its `merge` failed: {result.detail}")
     return True
 
 
-def reason_to_stop(claim: RoomAcquisition, record: RoomRecord, resolution: Resolution) -> str:
+def reason_to_stop(acquisition: RoomAcquisition, record: RoomRecord, resolution: Resolution) -> str:
     """Return why a room can't continue with the kept states, or an empty string if it can."""
     states = tuple(each.state for each in resolution.kept)
-    if claim.failed_merge is not None and set(claim.failed_merge.states) == set(states):
-        return claim.failed_merge.reason
+    if acquisition.failed_merge is not None and set(acquisition.failed_merge.states) == set(states):
+        return acquisition.failed_merge.reason
     stopped = [each for each in record.checkpoints if each.divergence]
-    if stopped and resolution.kept and claim.chosen is None:
+    if stopped and resolution.kept and acquisition.chosen is None:
         later = (each.history for each in resolution.kept if not each.checkpoint.divergence)
         is_resolved = any(not _count_absent(record, history) for history in later)
-        may_merge = claim.has_opener and not _count_absent(record, resolution.history)
+        may_merge = acquisition.has_opener and not _count_absent(record, resolution.history)
         if not (is_resolved or may_merge):
             return stopped[0].divergence
     return resolution.divergence
@@ -100,50 +100,48 @@ def without_contents(stop: Checkpoint) -> Checkpoint:
 
 
 class DivergedRooms:
-    """Answers the requests that wait in the claim of a diverged room."""
+    """Answers the requests that wait in the acquisition of a diverged room."""
 
     def __init__(self, out: Outbox, runner: RoomRunner) -> None:
         self._out = out
         self._runner = runner
 
     def answer_requests(
-        self, claim: RoomAcquisition, record: RoomRecord, resolution: Resolution, reason: str
+        self, acquisition: RoomAcquisition, record: RoomRecord, resolution: Resolution, reason: str
     ) -> None:
         """Answer the waiting requests, except for a `close` and a valid `resolve`."""
-        states = _identify(claim.name, resolution.kept)
-        queue, claim.queue = claim.queue, deque[QueuedMessage]()
+        states = _identify(acquisition.name, resolution.kept)
+        queue, acquisition.queue = acquisition.queue, deque[QueuedMessage]()
         for message in queue:
             request = message.request
-            response: RoomResponse | Refusal = refusal_for_diverged_room(claim.name, reason)
+            response: RoomResponse | Refusal = refusal_for_diverged_room(acquisition.name, reason)
             if request.act == "states":
                 absent = _count_absent(record, resolution.history)
                 response = RoomResponse(
-                    _encode_states(claim.name, reason, states, absent),
+                    _encode_states(acquisition.name, reason, states, absent),
                     self._out.name,
                     record.highest_token,
                 )
             elif request.act == "resolve" and request.message not in states:
-                detail = (
-                    f"not applied: {claim.name} has no state with this ID. List its states again"
-                )
+                detail = f"not applied: {acquisition.name} has no state with this ID. List its states again"
                 response = Refusal(409, "no such state", detail)
             elif request.act in ("resolve", "close"):
-                claim.queue.append(message)
+                acquisition.queue.append(message)
                 continue
             self._runner.respond(message.caller, response)
 
-    def choose(self, claim: RoomAcquisition, resolution: Resolution, token: Token) -> None:
-        """Give the claim the state that its first request names, as a successor of all states."""
-        message = claim.queue.popleft()
-        candidate = _identify(claim.name, resolution.kept)[message.request.message]
+    def choose(self, acquisition: RoomAcquisition, resolution: Resolution, token: Token) -> None:
+        """Give the acquisition the state that its first request names, as a successor of all states."""
+        message = acquisition.queue.popleft()
+        candidate = _identify(acquisition.name, resolution.kept)[message.request.message]
         history = resolution.history.after(Change(token.opening, 1))
-        acceptances = [acceptance_of(each, claim.receipts) for each in resolution.kept]
+        acceptances = [acceptance_of(each, acquisition.receipts) for each in resolution.kept]
         acceptance = replace(
-            acceptance_of(candidate, claim.receipts),
+            acceptance_of(candidate, acquisition.receipts),
             ballot=max(each.ballot for each in acceptances),
             voters=tuple(dict.fromkeys(voters for each in acceptances for voters in each.voters)),
         )
-        claim.chosen = replace(
+        acquisition.chosen = replace(
             candidate.checkpoint,
             token=token,
             failed=False,
@@ -151,8 +149,8 @@ class DivergedRooms:
             acceptance=acceptance,
             divergence="",
         )
-        claim.choosers.append(message.caller.after_write())
-        claim.divergence, claim.failed_merge = "", None
+        acquisition.choosers.append(message.caller.after_write())
+        acquisition.divergence, acquisition.failed_merge = "", None
 
 
 def _identify(room: str, candidates: Iterable[Candidate]) -> dict[bytes, Candidate]:

@@ -1,7 +1,7 @@
-"""Finish a claim for a room that already runs on this node, and might have another instance.
+"""Finish an acquisition for a room that already runs on this node, and might have another instance.
 
 The instance here takes over the other instances' states if it can. Otherwise, it stops and becomes the
-predecessor of an ordinary claim (see `claims`).
+predecessor of an ordinary acquisition (see `acquirer`).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from functools import reduce
 
 from cluster.facts.node import NameWon
 from cluster.node.rooms.acquisition import RoomAcquisition
-from cluster.node.rooms.attempts import ClaimAttempts
+from cluster.node.rooms.attempts import AcquisitionAttempts
 from cluster.node.rooms.candidates import find_candidates
 from cluster.node.rooms.divergence import reason_to_stop, record_failed_merge
 from cluster.node.rooms.process import RoomProcess
@@ -35,7 +35,7 @@ class DuplicateRooms:
         self,
         out: Outbox,
         runner: RoomRunner,
-        attempts: ClaimAttempts,
+        attempts: AcquisitionAttempts,
         user_rooms: UserRooms,
         decide_again: Callable[[RoomAcquisition, Versions], None],
     ) -> None:
@@ -45,42 +45,50 @@ class DuplicateRooms:
         self._user_rooms = user_rooms
         self._decide_again = decide_again
 
-    def reconcile(self, claim: RoomAcquisition, process: RoomProcess, record: RoomRecord) -> None:
-        """Continue or replace the instance on this node, after the claim has read the record."""
+    def reconcile(
+        self, acquisition: RoomAcquisition, process: RoomProcess, record: RoomRecord
+    ) -> None:
+        """Continue or replace the instance on this node, after the acquisition has read the record."""
         if process.writing or process.status == "moving" or process.close_request is not None:
-            self._attempts.retry_with_backoff(claim)
+            self._attempts.retry_with_backoff(acquisition)
             return
-        candidates = find_candidates(claim, record, process)
-        resolution = resolve(candidates, process.behaviour, process.keep, claim.receipts)
+        candidates = find_candidates(acquisition, record, process)
+        resolution = resolve(candidates, process.behaviour, process.keep, acquisition.receipts)
         has_ballots = process.acceptance is not None
-        is_replaced = has_ballots and not _has_highest_ballot(claim, process, record, resolution)
-        if is_replaced or reason_to_stop(claim, record, resolution):
-            self._retire(claim, process)
-            self._decide_again(claim, record.versions)
+        is_replaced = has_ballots and not _has_highest_ballot(
+            acquisition, process, record, resolution
+        )
+        if is_replaced or reason_to_stop(acquisition, record, resolution):
+            self._retire(acquisition, process)
+            self._decide_again(acquisition, record.versions)
         elif has_ballots:
-            self._confirm(claim, process, record)
-            self._resume(claim, process, record, resolution)
-        elif self._try_merge_states(claim, process, record, resolution):
-            self._adopt_instances(claim, process, record, resolution)
-            self._resume(claim, process, record, resolution)
+            self._confirm(acquisition, process, record)
+            self._resume(acquisition, process, record, resolution)
+        elif self._try_merge_states(acquisition, process, record, resolution):
+            self._adopt_instances(acquisition, process, record, resolution)
+            self._resume(acquisition, process, record, resolution)
 
-    def _retire(self, claim: RoomAcquisition, process: RoomProcess) -> None:
-        claim.queue = deque((*process.queue, *claim.queue))
+    def _retire(self, acquisition: RoomAcquisition, process: RoomProcess) -> None:
+        acquisition.queue = deque((*process.queue, *acquisition.queue))
         process.queue.clear()
-        claim.predecessor = process
-        claim.token_floor = max(claim.token_floor, process.token_floor, process.token.number)
+        acquisition.predecessor = process
+        acquisition.token_floor = max(
+            acquisition.token_floor, process.token_floor, process.token.number
+        )
         self._runner.stop_room(process, "lost", "another instance has claimed the room")
 
-    def _confirm(self, claim: RoomAcquisition, process: RoomProcess, record: RoomRecord) -> None:
+    def _confirm(
+        self, acquisition: RoomAcquisition, process: RoomProcess, record: RoomRecord
+    ) -> None:
         """Let a room with ballots keep its token. Its next checkpoint replaces the older states."""
-        self._attempts.dismiss(claim.handoffs)
+        self._attempts.dismiss(acquisition.handoffs)
         lineages = [process.lineage, *(each.known_lineage for each in record.checkpoints)]
         process.lineage = merge_lineages(lineages, record.closed)
         process.calls.must_save |= len(record.versions.siblings) > 1
 
     def _try_merge_states(
         self,
-        claim: RoomAcquisition,
+        acquisition: RoomAcquisition,
         process: RoomProcess,
         record: RoomRecord,
         resolution: Resolution,
@@ -94,61 +102,71 @@ class DuplicateRooms:
             _merge_built_in_states(process, resolution)
             return True
         states = tuple(each.state for each in resolution.kept)
-        is_merged = claim.merged is not None and claim.merged[0] == states
+        is_merged = acquisition.merged is not None and acquisition.merged[0] == states
         if is_merged or len(states) == 1:
-            state = claim.merged[1] if claim.merged is not None and is_merged else states[0]
+            state = (
+                acquisition.merged[1] if acquisition.merged is not None and is_merged else states[0]
+            )
             if state != process.state:
                 process.state = state
             return True
-        attempt = claim.number
+        attempt = acquisition.number
 
         def on_result(result: JobResult) -> None:
-            if self._attempts.is_superseded(claim, attempt):
+            if self._attempts.is_superseded(acquisition, attempt):
                 return
             if result.state is not None:
-                claim.merged = states, result.state
-            elif not record_failed_merge(claim, states, result):
-                self._attempts.retry_with_backoff(claim, result.detail)
+                acquisition.merged = states, result.state
+            elif not record_failed_merge(acquisition, states, result):
+                self._attempts.retry_with_backoff(acquisition, result.detail)
                 return
-            if self._runner.running.get(claim.name) is process:
-                self._decide_again(claim, record.versions)
+            if self._runner.running.get(acquisition.name) is process:
+                self._decide_again(acquisition, record.versions)
             else:
-                self._attempts.retry_with_backoff(claim)
+                self._attempts.retry_with_backoff(acquisition)
 
         if process.status == "serving":
             process.status, process.since = "starting", self._out.now
-        self._user_rooms.submit_merge_job(process.pending.behaviour, claim.name, states, on_result)
-        self._attempts.release_slot(claim)
+        self._user_rooms.submit_merge_job(
+            process.pending.behaviour, acquisition.name, states, on_result
+        )
+        self._attempts.release_slot(acquisition)
         return False
 
     def _adopt_instances(
         self,
-        claim: RoomAcquisition,
+        acquisition: RoomAcquisition,
         process: RoomProcess,
         record: RoomRecord,
         resolution: Resolution,
     ) -> None:
         """Record that the instance includes the other instances, and take a higher token than theirs."""
         rivals = [each for each in record.checkpoints if each.token != process.token]
-        included = [each for each in claim.handoffs if not resolution.discards(each.handoff)]
-        self._attempts.dismiss(each for each in claim.handoffs if each not in included)
-        lineages = [process.lineage, *claim.lineages(), *(each.known_lineage for each in rivals)]
+        included = [each for each in acquisition.handoffs if not resolution.discards(each.handoff)]
+        self._attempts.dismiss(each for each in acquisition.handoffs if each not in included)
+        lineages = [
+            process.lineage,
+            *acquisition.lineages(),
+            *(each.known_lineage for each in rivals),
+        ]
         process.lineage = merge_lineages(lineages, record.closed)
         process.history = resolution.history
         if resolution.discards(process):
             self._runner.forget_changes(process)
-        process.calls.merge(claim.receipts)
-        for received in claim.handoffs:
+        process.calls.merge(acquisition.receipts)
+        for received in acquisition.handoffs:
             process.context = join_contexts(process.context, received.handoff.context)
         for received in included:
             process.calls.merge(received.handoff.receipts)
         # If this process was handed off, the receiver might still acknowledge it. A new token
         # distinguishes later changes from the state that was sent.
         is_fenced = process.token_floor >= process.token.number
-        if not (rivals or record.obsolete or claim.handoffs or process.handoff_at or is_fenced):
+        if not (
+            rivals or record.obsolete or acquisition.handoffs or process.handoff_at or is_fenced
+        ):
             return
         process.handoff_at = 0
-        loser = max(_other_tokens(claim, process, record), default=NO_TOKEN)
+        loser = max(_other_tokens(acquisition, process, record), default=NO_TOKEN)
         process.previous_token = max(loser, process.token)
         floor = max(process.previous_token.number, process.token_floor)
         process.token = self._attempts.next_token(process.name, floor)
@@ -161,15 +179,15 @@ class DuplicateRooms:
 
     def _resume(
         self,
-        claim: RoomAcquisition,
+        acquisition: RoomAcquisition,
         process: RoomProcess,
         record: RoomRecord,
         resolution: Resolution,
     ) -> None:
-        self._attempts.finish(claim)
-        self._user_rooms.report_discarded(claim.name, resolution)
-        process.queue.extend(claim.queue)
-        claim.queue.clear()
+        self._attempts.finish(acquisition)
+        self._user_rooms.report_discarded(acquisition.name, resolution)
+        process.queue.extend(acquisition.queue)
+        acquisition.queue.clear()
         process.context = join_contexts(process.context, record.versions.context)
         process.reread, process.verification = False, "none"
         self._runner.restore_timers(process)
@@ -177,17 +195,19 @@ class DuplicateRooms:
         self._attempts.start_queued()
 
 
-def _other_tokens(claim: RoomAcquisition, process: RoomProcess, record: RoomRecord) -> list[Token]:
+def _other_tokens(
+    acquisition: RoomAcquisition, process: RoomProcess, record: RoomRecord
+) -> list[Token]:
     stored = (each.token for each in record.checkpoints if each.token != process.token)
-    return [*stored, *(each.handoff.token for each in claim.handoffs)]
+    return [*stored, *(each.handoff.token for each in acquisition.handoffs)]
 
 
 def _has_highest_ballot(
-    claim: RoomAcquisition, process: RoomProcess, record: RoomRecord, resolution: Resolution
+    acquisition: RoomAcquisition, process: RoomProcess, record: RoomRecord, resolution: Resolution
 ) -> bool:
-    """Return whether no claim has superseded an instance. A new token would need both rounds."""
+    """Return whether no acquisition has superseded an instance. A new token would need both rounds."""
     return (
-        all(token < process.token for token in _other_tokens(claim, process, record))
+        all(token < process.token for token in _other_tokens(acquisition, process, record))
         and process.token_floor < process.token.number
         and not process.handoff_at
         and resolution.kept[0].source is process

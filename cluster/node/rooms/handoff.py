@@ -1,12 +1,12 @@
 """Hand off running rooms, with their state, to their new home node.
 
 The sender stops serving the room, waits for any checkpoint in progress, and sends the state. The
-receiver claims the name with a higher token, or merges the state into its own process of that room.
-It acknowledges the handoff once the state is on W replicas (see `claims`). Only then does the
+receiver acquires the name with a higher token, or merges the state into its own process of that room.
+It acknowledges the handoff once the state is on W replicas (see `acquirer`). Only then does the
 sender's process exit. It replies to the callers that are still waiting, and redirects the messages
 that arrived during the move.
 
-The state is resent until it is acknowledged. If the receiver fails, the sender claims the room
+The state is resent until it is acknowledged. If the receiver fails, the sender acquires the room
 again, because it can't know what the receiver has written. A process that was fenced off is handed
 off in the same way, so its callers still get replies.
 
@@ -45,7 +45,7 @@ class RoomHandoffs:
         self._budget = 0.0
         self._budget_at = 0
         self.on_lost: Callable[[RoomProcess], None] = lambda _p: None
-        """Callback for a handoff with an unknown outcome, after which the room must be claimed
+        """Callback for a handoff with an unknown outcome, after which the room must be acquired
         again.
         """
 
@@ -102,7 +102,7 @@ class RoomHandoffs:
         self._budget_at = now
         parallel = self._config.moves_parallel
         if self._members.stopping:
-            parallel = self._budget = self._config.claims_parallel
+            parallel = self._budget = self._config.acquisitions_parallel
         postponed: list[str] = []
         while self._queued and len(self._moving) < parallel and self._budget >= 1:
             name, _ = self._queued.popitem(last=False)

@@ -1,4 +1,4 @@
-"""Decide what a room continues with if a claim finds several of its states.
+"""Decide what a room continues with if an acquisition finds several of its states.
 
 An ancestor of another state is dropped (`cluster.protocol.records.room_history`), so only concurrent states reach
 `merge`. A room without `merge` is *exclusive*, and continues with exactly one state.
@@ -7,7 +7,7 @@ With `keep=checkpoint`, that is the state with the highest ballot (`cluster.node
 state is discarded only with proof that its further changes were never acknowledged:
 
 - The instance that made the changes has stopped serving, and reports what it has acknowledged.
-- A later claim has *fenced* enough voters: they had stored its token without having the state, so the
+- A later acquisition has *fenced* enough voters: they had stored its token without having the state, so the
   state could no longer reach a majority.
 
 Without such proof, the room has *diverged*, and stops with all of its states (`cluster.node.rooms.divergence`).
@@ -147,7 +147,7 @@ def _possibly_acknowledged(
     if acceptance is None or candidate.checkpoint.divergence:
         return candidate.history.latest
     if acceptance.ballot == NO_TOKEN:
-        return ()  # The claim that created the state has not started the room.
+        return ()  # The acquisition that created the state has not started the room.
     has_instance = any(
         each.source is not None and each.checkpoint.token == acceptance.ballot
         for each in candidates

@@ -8,7 +8,7 @@ timer). A checkpoint that fails to reach a quorum is retried. A caller that time
 meantime receives an error with an unknown outcome.
 
 The callbacks of built-in rooms run directly in this module, and those of user-defined rooms run as
-jobs (`user_rooms`). `claims` and `handoff` decide which rooms run on this node.
+jobs (`user_rooms`). `acquirer` and `handoff` decide which rooms run on this node.
 """
 
 from __future__ import annotations
@@ -155,7 +155,7 @@ class RoomRunner:
         """Callback that receives the response to a call from this node."""
         self.on_crash: Callable[[RoomProcess, str], None] = lambda _p, _why: None
         self.on_conflict: Callable[[RoomProcess], None] = lambda _p: None
-        """Callback for a process that can't write because another process has claimed its name."""
+        """Callback for a process that can't write because another process has acquired its name."""
         self.on_written: Callable[[RoomProcess], None] = lambda _p: None
         """Callback for a process whose checkpoint has finished, if no other write is in progress.
         """
@@ -549,7 +549,7 @@ class RoomRunner:
             self.on_conflict(process)
         else:
             process.tries += 1
-            pause = self.config.claim_retry_us << min(process.tries - 1, 4)
+            pause = self.config.acquisition_retry_us << min(process.tries - 1, 4)
             process.retry_at = self._out.now + pause
         if process.close_request is not None:
             self._delete_room_record(process)
@@ -624,7 +624,7 @@ class RoomRunner:
             self.restore_timers(process)
             self.resume(process)
             return
-        # The record might be deleted or belong to another process, so the room needs a new claim
+        # The record might be deleted or belong to another process, so the room needs a new acquisition
         # before it acknowledges anything else.
         fenced = response.fence if isinstance(response, Refusal) else 0
         process.token_floor = max(process.token_floor, process.token.number, fenced)

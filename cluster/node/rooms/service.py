@@ -1,6 +1,6 @@
 """Dispatch the room-related messages, timers and record changes of a node.
 
-`router` forwards a call to the room's home, `claims` starts the room there, `runner` runs it,
+`router` forwards a call to the room's home, `acquirer` starts the room there, `runner` runs it,
 `supervisor` decides whether it restarts after a crash, and `handoff` moves it to another node.
 """
 
@@ -12,9 +12,9 @@ from msgspec.structs import replace
 
 from cluster.config import Config
 from cluster.facts.node import ExitReason, StartReason, SupervisorEscalated
+from cluster.node.rooms.acquirer import RoomAcquirer, make_redirect_refusal, refusal_for_shortage
 from cluster.node.rooms.acquisition import ReceivedHandoff
 from cluster.node.rooms.ballots import RoomVoters
-from cluster.node.rooms.claims import RoomAcquirer, make_redirect_refusal, refusal_for_shortage
 from cluster.node.rooms.execution import WorkerBehaviour
 from cluster.node.rooms.handoff import RoomHandoffs
 from cluster.node.rooms.json_room import is_exclusive
@@ -110,9 +110,9 @@ class RoomService:
         runner = self.runner = RoomRunner(
             out, config.rooms, members, coordinator, self.homes, self.registry, self._voters
         )
-        self.claims = RoomAcquirer(out, members, runner)
-        self._jobs = self.claims.user_rooms.jobs
-        self._failures = self.claims.user_rooms.failures
+        self.acquirer = RoomAcquirer(out, members, runner)
+        self._jobs = self.acquirer.user_rooms.jobs
+        self._failures = self.acquirer.user_rooms.failures
         self.handoffs = RoomHandoffs(out, members, runner)
         self.router = RoomRouter(out, config.rooms, members, self.homes, runner)
         self._supervisor = Supervisor(config.rooms)
@@ -129,13 +129,13 @@ class RoomService:
         self._review_scheduled = False
         self._pulse_due: int | None = None
         """Time of the node's next periodic report. If it is overdue, the node has been paused."""
-        self.claims.on_started = self._on_started
-        self.claims.on_state_to_hand_off = self._hand_off_stopped_process
-        self.claims.closed_rooms.on_closed = self._stop_closed_room
+        self.acquirer.on_started = self._on_started
+        self.acquirer.on_state_to_hand_off = self._hand_off_stopped_process
+        self.acquirer.closed_rooms.on_closed = self._stop_closed_room
         runner.on_close_unconfirmed = self._check_own_replica
         runner.on_crash = self._on_crash
         runner.on_busy = self._schedule_tick
-        self.claims.attempts.on_record_missed = self._schedule_check_of
+        self.acquirer.attempts.on_record_missed = self._schedule_check_of
         runner.on_late = lambda message: self._deliver_locally(
             message.caller, message.request, NO_TOKEN
         )
@@ -143,7 +143,7 @@ class RoomService:
         runner.on_written = self.handoffs.on_checkpoint_written
         runner.on_publish = lambda room, payload: topics.publish_internal(room_topic(room), payload)
         runner.on_local = self.router.on_call_response
-        self.handoffs.on_lost = lambda process: self.claims.acquire(process.name, "merged")
+        self.handoffs.on_lost = lambda process: self.acquirer.acquire(process.name, "merged")
         self._topics = topics
         self._watch_due = 0
         self.router.on_here = self._deliver_locally
@@ -194,7 +194,7 @@ class RoomService:
         has_subscribers = bool(self._topics.subscribers.topics_with_prefix(ROOM_TOPICS))
         busy = [
             has_subscribers,
-            self.claims.tick(),
+            self.acquirer.tick(),
             self.handoffs.tick(),
             self._update_voters(),
             self.runner.tick(),
@@ -268,8 +268,8 @@ class RoomService:
             if known is None or known.failed or name in self.running_processes:
                 continue
             is_home = self.homes.assigned_node_of_partition(known.partition) == self._out.name
-            if is_home and name not in self.claims.open:
-                self.claims.acquire(name, "died")
+            if is_home and name not in self.acquirer.open:
+                self.acquirer.acquire(name, "died")
         self._schedule_tick()
 
     def _review_running_rooms(self) -> None:
@@ -278,8 +278,8 @@ class RoomService:
             can_stop = process.keep == "checkpoint" and process.close_request is None
             if can_stop and self.runner.describe_shortage(process):
                 self.handoffs.cancel_handoff(process)
-                self.claims.wait_for_majority(process)
-        self.claims.retry_if_majority_returned()
+                self.acquirer.wait_for_majority(process)
+        self.acquirer.retry_if_majority_returned()
         self.handoffs.queue_rooms_to_rebalance()
         running = self.running_processes.values()
         self._outdated_voters = [each.name for each in running if self._has_outdated_voters(each)]
@@ -292,7 +292,7 @@ class RoomService:
         """Let some rooms without `merge` store their new voters, so that they no longer depend on the
         former owners. The limit leaves capacity for the requests of clients.
         """
-        for _ in range(min(len(self._outdated_voters), self._config.claims_parallel)):
+        for _ in range(min(len(self._outdated_voters), self._config.acquisitions_parallel)):
             process = self.running_processes.get(self._outdated_voters.pop())
             if process is None or not self._has_outdated_voters(process):
                 continue
@@ -313,8 +313,8 @@ class RoomService:
         process = self.running_processes.get(name)
         if process is not None:
             self._check_stored_record(process, record)
-        elif name in self.claims.open:
-            self.claims.open[name].has_new_record = True
+        elif name in self.acquirer.open:
+            self.acquirer.open[name].has_new_record = True
         else:
             self._schedule_check_of(name)
 
@@ -343,7 +343,7 @@ class RoomService:
             self._check_stored_record(process, record)
 
     def _on_started(self, process: RoomProcess) -> None:
-        """Handle the changes of a room's record and home that happened during its claim."""
+        """Handle the changes of a room's record and home that happened during its acquisition."""
         self._check_own_replica(process)
         if self.homes.assigned_node(process.name) not in (self._out.name, None):
             self.handoffs.enqueue(process)
@@ -357,7 +357,7 @@ class RoomService:
     def has_room_with_key(self, key: bytes) -> bool:
         """Return whether the room whose record has this key is running or starting on this node."""
         name = room_name_from_key(key)
-        return name in self.running_processes or name in self.claims.open
+        return name in self.running_processes or name in self.acquirer.open
 
     # --- requests -------------------------------------------------------------------------------
 
@@ -404,7 +404,7 @@ class RoomService:
             )
             self.runner.respond(caller, Refusal(503, "no worker", detail))
             return
-        name, room_count = request.room, len(self.runner.running) + len(self.claims.open)
+        name, room_count = request.room, len(self.runner.running) + len(self.acquirer.open)
         message = QueuedMessage(caller, request, self._out.now)
         process = self.running_processes.get(name)
         if shortage := self._describe_shortage(name):
@@ -420,8 +420,8 @@ class RoomService:
                 self.runner.deliver(process, message)
             else:  # The room turned out to be closed.
                 self._deliver_locally(caller, request, fencing_token)
-        elif name in self.claims.open or room_count < self._config.rooms_max:
-            self.claims.acquire(
+        elif name in self.acquirer.open or room_count < self._config.rooms_max:
+            self.acquirer.acquire(
                 name, "died", messages=(message,), highest_token=fencing_token.number
             )
         else:
@@ -434,13 +434,13 @@ class RoomService:
     def _describe_shortage(self, room: str) -> str:
         process = self.running_processes.get(room)
         if process is None:
-            return self.claims.describe_shortage(room)
+            return self.acquirer.describe_shortage(room)
         return self.runner.describe_shortage(process)
 
     def _awaited_voters(self, room: str) -> list[NodeId]:
         """Return the nodes that a room with a shortage waits for."""
         process = self.running_processes.get(room)
-        previous = self.claims.open[room].lacks_majority_of if process is None else process.voters
+        previous = self.acquirer.open[room].lacks_majority_of if process is None else process.voters
         return self.runner.voters.awaited_voters(self.homes.partition_of_room(room), previous or ())
 
     def _is_running(self, process: RoomProcess) -> bool:
@@ -461,7 +461,7 @@ class RoomService:
             case RoomRecall(room, token):
                 self._on_handoff_request(room, token, sender)
             case RoomNotHere(room, token):
-                self.claims.on_previous_owner_stopped(room, token)
+                self.acquirer.on_previous_owner_stopped(room, token)
             case RoomWatch(room):
                 self._on_remote_subscription(room)
                 return
@@ -493,18 +493,18 @@ class RoomService:
             ack = RoomHandoffAck(handoff.room, handoff.token, NO_TOKEN, reason)
             self._members.send(sender, ack)
             return
-        self.claims.on_handoff(ReceivedHandoff(handoff, sender))
+        self.acquirer.on_handoff(ReceivedHandoff(handoff, sender))
 
     def _on_handoff_request(self, room: str, token: Token, sender: NodeId) -> None:
         process = self.running_processes.get(room)
         if process is None:
-            claim = self.claims.open.get(room)
-            if claim is None or claim.step == "bringing":
+            acquisition = self.acquirer.open.get(room)
+            if acquisition is None or acquisition.step == "bringing":
                 self._members.send(sender, RoomNotHere(room, token))
         elif self.homes.assigned_node(room) == sender:
             self.handoffs.hand_off_next(process)
         # Otherwise, the nodes' views differ. That lasts until one view changes or the room is
-        # claimed with a higher token.
+        # acquired with a higher token.
 
     # --- conflicts and crashes ------------------------------------------------------------------
 
@@ -518,7 +518,7 @@ class RoomService:
         if process.token_floor >= process.token.number:
             self.runner.fence_off_process(process, Token(process.token_floor))
         if self.homes.assigned_node(process.name) in (self._out.name, None):
-            self.claims.acquire(process.name, "merged")
+            self.acquirer.acquire(process.name, "merged")
         else:
             self.handoffs.enqueue(process)
         self._schedule_tick()
@@ -576,7 +576,7 @@ class RoomService:
             if process.keep != "checkpoint":
                 process.verification = "reading"
             process.status, process.since = "starting", self._out.now
-            self.claims.acquire(process.name, "merged")
+            self.acquirer.acquire(process.name, "merged")
 
     def _stop_and_take_mailbox(
         self, process: RoomProcess, reason: ExitReason, detail: str
@@ -611,7 +611,7 @@ class RoomService:
         self, process: RoomProcess, start_reason: StartReason, queue: tuple[QueuedMessage, ...]
     ) -> None:
         predecessor = process if process.keep == "heir" else None
-        self.claims.acquire(process.name, start_reason, messages=queue, predecessor=predecessor)
+        self.acquirer.acquire(process.name, start_reason, messages=queue, predecessor=predecessor)
 
     def _restart_all_rooms(
         self, crashed: RoomProcess, queue: tuple[QueuedMessage, ...], decision: Escalate
@@ -641,7 +641,7 @@ class RoomService:
         if process.pending is None:
             self.runner.store_failure_record(process.name, record, process.context, receipts)
         else:
-            self.claims.user_rooms.quarantine(process.name, record, process.context, receipts)
+            self.acquirer.user_rooms.quarantine(process.name, record, process.context, receipts)
         detail = quarantine_message(process.name, reason)
         for message in queue:
             self.runner.respond(message.caller, Refusal(409, "given up", detail))
@@ -655,7 +655,7 @@ class RoomService:
         rows = [
             process.status_row(lacks_majority=bool(self.runner.describe_shortage(process)))
             for process in self.running_processes.values()
-        ] + self.claims.status_rows()
+        ] + self.acquirer.status_rows()
         if len(self._members.peers(MemberState.SUSPECT)) + 1 < self._write_quorum:
             # The rooms can be read, but a change can't reach a write quorum.
             rows = [replace(r, blocked=r.blocked or r.keep in ("", "checkpoint")) for r in rows]
@@ -677,8 +677,8 @@ class RoomService:
         own_name = self._out.name
         rows: list[RoomRow] = []
         for name, known in self.registry:
-            claim = self.claims.open.get(name)
-            unstored_divergence = "" if claim is None else claim.divergence
+            acquisition = self.acquirer.open.get(name)
+            unstored_divergence = "" if acquisition is None else acquisition.divergence
             if not (known.failed or unstored_divergence) and known.behaviour in BEHAVIOURS:
                 continue
             home = self.homes.assigned_node_of_partition(known.partition)
@@ -705,7 +705,7 @@ class RoomService:
         diverged = sorted(row.room for row in stopped if row.error == DIVERGED)
         unrunnable = [row for row in stopped if row.state != "failed"]
         hosted = (name for name, each in self.running_processes.items() if each.voters)
-        starting = (name for name in self.claims.open if name in self.registry.known)
+        starting = (name for name in self.acquirer.open if name in self.registry.known)
         blocked = sorted(filter(self._describe_shortage, {*hosted, *starting}))
         return RoomCode(
             digest=next(digests, ""),
@@ -730,18 +730,18 @@ class RoomService:
         )
 
     def take_metrics(self) -> RoomCounts:
-        return self.runner.take_metrics(len(self.claims.status_rows()))
+        return self.runner.take_metrics(len(self.acquirer.status_rows()))
 
     def hosted_rooms(self) -> list[RoomProcess]:
         """Return the rooms whose state is in this node's memory, including those that are restarting."""
-        restarting = (claim.predecessor for claim in self.claims.open.values())
+        restarting = (acquisition.predecessor for acquisition in self.acquirer.open.values())
         return [*self.running_processes.values(), *filter(None, restarting)]
 
     def has_open_call(self) -> bool:
         """Return whether a client of this node or a caller of one of its rooms awaits a response."""
         return (
             self.router.has_open_call
-            or any(claim.queue for claim in self.claims.open.values())
+            or any(acquisition.queue for acquisition in self.acquirer.open.values())
             or any(each.queue or each.waiting or each.in_flight for each in self.hosted_rooms())
         )
 

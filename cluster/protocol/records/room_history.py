@@ -1,6 +1,6 @@
 """The history of a room's state, which shows whether one state is an ancestor of another.
 
-The causal context of the room's record can't show that. It advances with every claim, even if the
+The causal context of the room's record can't show that. It advances with every acquisition, even if the
 state is unchanged, and a room without checkpoints changes without writing its record.
 
 A history is a version vector with one entry for each fencing token under which the state has changed.

@@ -1,7 +1,7 @@
 """The stored record of a room.
 
-A room's record in the key-value store identifies the last node that claimed its name, with that
-claim's fencing token and the state at the last checkpoint. Room names are therefore as durable as
+A room's record in the key-value store identifies the last node that acquired its name, with that
+acquisition's fencing token and the state at the last checkpoint. Room names are therefore as durable as
 keys, and need no separate replicated table.
 """
 
@@ -31,7 +31,7 @@ def lineage_or_default(lineage: Lineage, token: Token) -> Lineage:
 
 
 class Fence(Struct, frozen=True, array_like=True):
-    """The voters that a claim has read after they had stored its token. Any checkpoint with a lower
+    """The voters that an acquisition has read after they had stored its token. Any checkpoint with a lower
     token that they lacked at that time can't have been acknowledged by them.
     """
 
@@ -40,12 +40,12 @@ class Fence(Struct, frozen=True, array_like=True):
 
 
 class Acceptance(Struct, frozen=True, array_like=True):
-    """The evidence with which a claim chooses a state of a room without `merge` (`cluster.node.rooms.ballots`)."""
+    """The evidence with which an acquisition chooses a state of a room without `merge` (`cluster.node.rooms.ballots`)."""
 
     ballot: Token
     """The token of the last instance that has served the state."""
     voters: VoterSets = ()
-    """The sets of replicas of which the write of the state needs a majority, as does the next claim."""
+    """The sets of replicas of which the write of the state needs a majority, as does the next acquisition."""
     acknowledged: Changes = ()
     """The latest changes that are known to have reached their majorities."""
     receipts: Receipts = ()

@@ -248,7 +248,9 @@ class RoomPlacementInvariant:
             loads = [
                 (name, process.backlog_size) for name, process in rooms.running_processes.items()
             ]
-            loads += [(name, len(claim.queue)) for name, claim in rooms.claims.open.items()]
+            loads += [
+                (name, len(acquisition.queue)) for name, acquisition in rooms.acquirer.open.items()
+            ]
             self.checked += len(loads)
             for name, load in loads:
                 if load > limit:
@@ -281,7 +283,7 @@ class RoomPlacementInvariant:
                 f"{node} ({process.status} with token {process.token})"
                 for node, process in processes
             ]
-            if any(room in node.rooms.claims.open for node in nodes):
+            if any(room in node.rooms.acquirer.open for node in nodes):
                 return f"{room} is not settled: {_describe_ownership(nodes, room)}"
             if len(processes) > 1:
                 return f"{room} has {len(processes)} processes: {', '.join(where)}"
@@ -350,13 +352,15 @@ class RoomPlacementInvariant:
 
 
 def _describe_ownership(nodes: list[Node], room: str) -> str:
-    claims = [
-        f"{node.name} is {node.rooms.claims.open[room].step}"
+    acquisitions = [
+        f"{node.name} is {node.rooms.acquirer.open[room].step}"
         for node in nodes
-        if room in node.rooms.claims.open
+        if room in node.rooms.acquirer.open
     ]
     known = [node.name for node in nodes if room in node.rooms.registry.known]
-    return f"{', '.join(claims) or 'no node claims it'}, known to {' '.join(known) or 'no node'}"
+    return (
+        f"{', '.join(acquisitions) or 'no node claims it'}, known to {' '.join(known) or 'no node'}"
+    )
 
 
 Tally = Annotated[int, Meta(ge=0)]

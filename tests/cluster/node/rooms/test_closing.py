@@ -363,7 +363,7 @@ def test_open_that_expires_before_its_init_has_run_creates_no_room(restore_behav
     BEHAVIOURS["empty"] = JsonBehaviour(Empty())
     world = with_open_room().world
     home = world.owners(room_key("new"))[0]
-    jobs = world.node(home).rooms.claims.user_rooms.jobs
+    jobs = world.node(home).rooms.acquirer.user_rooms.jobs
     jobs._dispatching = True  # The worker is busy with other rooms.
     assert world.call(home, RoomRequest("new", "open", b"{}", "empty"), 8).status == 503
     jobs._dispatching = False

@@ -297,7 +297,9 @@ def test_a_quarantine_during_a_merge_keeps_the_calls_of_both_sides() -> None:
     for node, process in show.processes("r"):
         process.retry_at = world.now + 60_000_000  # Delay the checkpoint of the merged state.
         for _ in range(STALLS):
-            world.node(node).rooms.claims.user_rooms.failures.record_failure("r", KILLED, world.now)
+            world.node(node).rooms.acquirer.user_rooms.failures.record_failure(
+                "r", KILLED, world.now
+            )
     world.heal()
     world.until(lambda: bool(quarantined(show)), 30, "a quarantine")
     world.run(0.05)
@@ -390,7 +392,7 @@ def test_a_result_that_arrives_after_the_handoff_is_discarded() -> None:
     world.ask(home, DrainCommand(on=True))
     world.until(lambda: bool(world.told(RoomMoveBegan)), 5, "a move")
     receiver = world.node(world.told(RoomMoveBegan)[0].to)
-    world.until(lambda: "r" in receiver.rooms.claims.open, 2, "the receiver has the state")
+    world.until(lambda: "r" in receiver.rooms.acquirer.open, 2, "the receiver has the state")
     world.cut(receiver.name, home)
     world.run(0.2)
     world.heal()

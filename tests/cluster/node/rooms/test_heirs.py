@@ -63,7 +63,9 @@ def test_state_follows_the_home_during_a_restart() -> None:
     show.world.until(lambda: home not in show.world.owners(room_key(ROOM)), 5)
     show.world.run(1)
     end_stall(show.world)
-    show.world.until(lambda: show.settled(ROOM) and not show.world.node(home).rooms.claims.open, 20)
+    show.world.until(
+        lambda: show.settled(ROOM) and not show.world.node(home).rooms.acquirer.open, 20
+    )
     assert show.runner(ROOM) != home
     assert show.scores(home, ROOM) == {"ada": 10}
 

@@ -43,7 +43,7 @@ def test_heir_keeps_the_state_of_a_process_that_crashes_during_a_record_read(
     show.open("n1", "room-7", "heir")
     show.answer("n1", "room-7", "ada")
     home = show.runner("room-7")
-    show.world.node(home).rooms.claims.acquire("room-7", "merged")
+    show.world.node(home).rooms.acquirer.acquire("room-7", "merged")
     assert show.refused(home, "room-7", {"crash": {}}).status == 500
     show.world.until(lambda: show.settled("room-7"), 1, "it is back")
     assert show.scores("n1", "room-7") == {"ada": 10}

@@ -22,7 +22,7 @@ from tests.support.world import World
 def test_isolated_node_survives_thousands_of_pending_claims() -> None:
     # Let the node start only one room at a time. Each failed start then triggers the next start,
     # which must not overflow the stack.
-    world = World(5, config=replace(DEMO, rooms=replace(DEMO.rooms, claims_parallel=1)))
+    world = World(5, config=replace(DEMO, rooms=replace(DEMO.rooms, acquisitions_parallel=1)))
     world.until(world.agreed, 5, "a ring")
     node = world.node("n1")
     names = [f"room-{i}" for i in range(3_000)]
@@ -31,7 +31,7 @@ def test_isolated_node_survives_thousands_of_pending_claims() -> None:
     for name in names:
         world.ask("n1", RoomRequest(name, "open", b"{}"))
     world.run(1)
-    assert len(node.rooms.claims.open) > 2_000
+    assert len(node.rooms.acquirer.open) > 2_000
     world.run(6)
     assert world.node("n1") is node
     refused = [r for r in world.replies.values() if isinstance(r, Refusal)]

@@ -58,9 +58,9 @@ def resolved(*stored: Checkpoint, handoff: RoomHandoff | None = None, room=Order
     versions = EMPTY
     for each in stored:
         versions = put(versions, {}, each.token.node, encode_checkpoint(each), CONTENT_TYPE, 1)
-    claim = RoomAcquisition("shop", "died", 0)
-    claim.handoffs = [] if handoff is None else [ReceivedHandoff(handoff, "n1")]
-    candidates = find_candidates(claim, read_room_record(versions))
+    acquisition = RoomAcquisition("shop", "died", 0)
+    acquisition.handoffs = [] if handoff is None else [ReceivedHandoff(handoff, "n1")]
+    candidates = find_candidates(acquisition, read_room_record(versions))
     return resolve(candidates, JsonBehaviour(room()), "checkpoint", ())
 
 

@@ -42,8 +42,8 @@ def test_room_starts_even_if_its_open_request_has_timed_out() -> None:
     home = show.home("room-7")
     assert home is not None
     show.world.ask(home, RoomRequest("room-7", "open"))
-    claims = show.world.node(home).rooms.claims.open
-    show.world.until(lambda: claims["room-7"].step == "writing", 1, "it claims the name")
+    acquisitions = show.world.node(home).rooms.acquirer.open
+    show.world.until(lambda: acquisitions["room-7"].step == "writing", 1, "it claims the name")
     show.world.partition((home,), tuple(n for n in show.world.hosts if n != home))
     show.world.run(8)
     show.world.heal()

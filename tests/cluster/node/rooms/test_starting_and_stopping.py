@@ -14,7 +14,9 @@ from cluster.values.rooms import room_key
 from tests.cluster.node.rooms.room_calls import Show
 from tests.support.world import World
 
-ONE_AT_A_TIME = replace(LOCAL, rooms=replace(LOCAL.rooms, claims_parallel=1, moves_parallel=1))
+ONE_AT_A_TIME = replace(
+    LOCAL, rooms=replace(LOCAL.rooms, acquisitions_parallel=1, moves_parallel=1)
+)
 
 
 def cluster(size: int, config=LOCAL) -> Show:
@@ -65,12 +67,12 @@ def test_a_record_that_arrives_while_a_call_fails_starts_its_room():
     partition = node.rooms.homes.partition_of_room(name)
     record = source.world.node("n1").replica.read(partition, room_key(name))
     show.world.ask("n1", RoomRequest(name, "call", b'{"scores": {}}'))
-    claim = node.rooms.claims.open[name]
+    acquisition = node.rooms.acquirer.open[name]
     node.replica.write(partition, room_key(name), record)
     node.rooms.on_timer(("look",))
-    node.rooms.claims.attempts.abandon(claim, Refusal(503, "not known", ""))
+    node.rooms.acquirer.attempts.abandon(acquisition, Refusal(503, "not known", ""))
     node.rooms.on_timer(("look",))
-    assert name in node.rooms.claims.open
+    assert name in node.rooms.acquirer.open
 
 
 @pytest.mark.slow

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import SECOND
-from cluster.node.rooms.attempts import ClaimAttempts
+from cluster.node.rooms.attempts import AcquisitionAttempts
 from cluster.node.rooms.process import RoomProcess
 from cluster.node.rooms.quiz import QuizBehaviour
 from cluster.node.rooms.quiz_state import Quiz, encode_quiz
@@ -54,11 +54,11 @@ def test_replies_without_a_checkpoint_are_detected(
 
 @pytest.mark.slow
 def test_reused_token_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
-    def same(self: ClaimAttempts, room: str, floor: int) -> Token:
+    def same(self: AcquisitionAttempts, room: str, floor: int) -> Token:
         out = getattr(self, "_out")  # noqa: B009
         return Token(7, out.name, out.epoch)
 
-    monkeypatch.setattr(ClaimAttempts, "next_token", same)
+    monkeypatch.setattr(AcquisitionAttempts, "next_token", same)
     assert first_broken("churn") == "tokens"
 
 

@@ -44,7 +44,9 @@ class RoomFaults(Operator):
         """Return the target with a node that runs or starts a room, if there is one."""
         nodes = self._running_nodes()
         homes = [
-            n for n, node in nodes.items() if node.rooms.running_processes or node.rooms.claims.open
+            n
+            for n, node in nodes.items()
+            if node.rooms.running_processes or node.rooms.acquirer.open
         ]
         if not homes or target.node in homes:
             return target

@@ -70,7 +70,7 @@ class FinalRules:
 
     def _describe_placement(self, room: str) -> str:
         nodes, instances = self._cluster.running_nodes(), room_processes(self._history.world, room)
-        if claimers := [node.name for node in nodes if room in node.rooms.claims.open]:
+        if claimers := [node.name for node in nodes if room in node.rooms.acquirer.open]:
             return f"{' '.join(claimers)} still claim {room}"
         homes = {node.rooms.homes.assigned_node(room) for node in nodes}
         for name, process in instances:
