@@ -33,9 +33,9 @@ from cluster.facts.node import (
     MessageReceived,
     MessageSent,
     MessagesMissed,
-    NameClaimed,
     NameFenced,
     NameLost,
+    NameRegistered,
     NameWon,
     NodeStarted,
     NodeStopped,
@@ -186,7 +186,7 @@ Payload = (
     | TermEnded
     | WritesDiscarded
     | TermRefused
-    | NameClaimed
+    | NameRegistered
     | NameWon
     | NameLost
     | NameFenced

@@ -844,7 +844,7 @@ StartReason = Literal["opened", "crashed", "died", "moved", "merged", "escalated
 ExitReason = Literal["closed", "crashed", "moved", "lost", "escalated", "failed"]
 
 
-class NameClaimed(Struct, frozen=True, array_like=True, tag="name.claim"):
+class NameRegistered(Struct, frozen=True, array_like=True, tag="name.claim"):
     """This node registered itself as the owner of a room (a named, stateful process).
 
     It did so by storing the fencing token `token` on a write quorum. `previous_token` is the highest earlier

@@ -14,9 +14,9 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import (
     FaultHealed,
     FaultInjected,
-    NameClaimed,
     NameFenced,
     NameLost,
+    NameRegistered,
     NameWon,
     PulseReported,
     RoomExited,
@@ -70,7 +70,7 @@ class Landlord(Teller):
         over = self.rooms[room][1] if room in self.rooms else NO_TOKEN
         token = Token(over.number + 1, node, self.epoch[node])
         size = self.sizes.setdefault(room, 180 + 37 * (len(self.sizes) % 11))
-        self.say(node, at, NameClaimed(room, token, over))
+        self.say(node, at, NameRegistered(room, token, over))
         started = RoomStarted(room, "quiz", token, why, 0 if why == "opened" else size, took)
         self.say(node, at + took, started)
         self.rooms[room] = (node, token)
@@ -217,7 +217,7 @@ def twins() -> tuple[Fact, ...]:
         teller.say(loser, healed + 30 * MS, NameLost(room, old, winner))
         teller.say(loser, healed + 30 * MS, RoomExited(room, old, "lost"))
         merged = Token(token.number + 1, winner, token.epoch)
-        teller.say(winner, healed + 20 * MS, NameClaimed(room, merged, token))
+        teller.say(winner, healed + 20 * MS, NameRegistered(room, merged, token))
         teller.say(winner, healed + 21 * MS, NameWon(room, merged, old))
         teller.rooms[room] = (winner, merged)
     for mine, theirs in ((left, right), (right, left)):

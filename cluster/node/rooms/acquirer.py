@@ -27,7 +27,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.facts.node import NameClaimed, RoomExited, RoomStarted, StartReason
+from cluster.facts.node import NameRegistered, RoomExited, RoomStarted, StartReason
 from cluster.node.rooms.acquisition import AcquiredRoom, ReceivedHandoff, RoomAcquisition
 from cluster.node.rooms.attempts import AcquisitionAttempts
 from cluster.node.rooms.ballots import accept
@@ -822,7 +822,7 @@ class RoomAcquirer:
         self._runner.update_causal_context(process, response)
         self.attempts.finish(acquisition)
         self._runner.running[acquisition.name] = process
-        out.emit(NameClaimed(acquisition.name, acquired.token, acquired.previous_token))
+        out.emit(NameRegistered(acquisition.name, acquired.token, acquired.previous_token))
         kind, duration_us = acquired.behaviour.name, now - acquisition.began
         # The previous node seemed dead when the acquisition began, but it has since handed off the room.
         reason = (

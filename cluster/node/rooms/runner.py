@@ -21,7 +21,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import RoomsConfig
-from cluster.facts.node import ExitReason, NameClaimed, NameFenced, RoomCheckpointed, RoomExited
+from cluster.facts.node import ExitReason, NameFenced, NameRegistered, RoomCheckpointed, RoomExited
 from cluster.node.rooms.ballots import RoomVoters
 from cluster.node.rooms.behaviour import CallbackResult, CrashError, UnknownMessageError
 from cluster.node.rooms.call_receipts import CallDeduplicator, add_dedup_receipt
@@ -513,7 +513,7 @@ class RoomRunner:
             process.tries = process.retry_at = 0
             if not pending.stored and process.token == token:
                 process.stored = True
-                self._out.emit(NameClaimed(process.name, token, process.previous_token))
+                self._out.emit(NameRegistered(process.name, token, process.previous_token))
                 self._acknowledge_handoffs(process)
             if self._out.try_use_trace_budget():
                 fact = RoomCheckpointed(process.name, token, size, len(waiters))

@@ -22,9 +22,9 @@ from cluster.facts.node import (
     ExitReason,
     MemberChanged,
     MessageDropped,
-    NameClaimed,
     NameFenced,
     NameLost,
+    NameRegistered,
     NameWon,
     PersistFailed,
     RoomExited,
@@ -232,7 +232,7 @@ def _routine_summary_line(summary: Upkeep) -> EventLine:
 # --- Room events that one node reports within `BURST_US` of each other -----------------------------
 
 RoomEvent = (
-    NameClaimed
+    NameRegistered
     | NameWon
     | NameLost
     | NameFenced
@@ -381,5 +381,5 @@ def _event_kind_peer_and_downtime_us(
             return "stayed", to, 0
         case SupervisorEscalated():
             return "escalated", None, 0
-        case NameClaimed() | RoomMoveBegan():
+        case NameRegistered() | RoomMoveBegan():
             return None, None, 0

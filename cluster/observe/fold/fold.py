@@ -40,9 +40,9 @@ from cluster.facts.node import (
     MessageReceived,
     MessageSent,
     MessagesMissed,
-    NameClaimed,
     NameFenced,
     NameLost,
+    NameRegistered,
     NameWon,
     NodeStarted,
     NodeStopped,
@@ -332,7 +332,7 @@ KINDS: Final[dict[type[Struct], FactHandlers]] = dict((
     _handler_entry(FlowOverflowed, log_lines.describe_flow_overflow),
     _handler_entry(FlowLost, log_lines.describe_flow_loss),
     # Rooms
-    _room_handler_entry(NameClaimed, log_lines.describe_room_name_claim),
+    _room_handler_entry(NameRegistered, log_lines.describe_room_name_registration),
     _room_handler_entry(
         NameWon,
         lambda p, *_: Phrase(

@@ -17,9 +17,9 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import (
-    NameClaimed,
     NameFenced,
     NameLost,
+    NameRegistered,
     NameWon,
     RoomCheckpointed,
     RoomExited,
@@ -134,7 +134,7 @@ class RoomsViewBuilder:
         if not self._has_summary_log_line(fact, payload, old):
             self.bursts.add_event(fact, payload)
         if old is None:
-            if not isinstance(payload, RoomStarted | NameClaimed | RoomMoveBegan):
+            if not isinstance(payload, RoomStarted | NameRegistered | RoomMoveBegan):
                 return  # The room started before the dashboard connected.
             if len(self._by_name) >= ROOMS_SEEN_MAX:
                 self._unseen += 1
@@ -153,7 +153,7 @@ class RoomsViewBuilder:
                     self._store_room(old, remaining)
             case RoomMoveBegan() | RoomMoved() | RoomMoveFailed():
                 self._store_room(old, self._on_move_event(room, fact, payload))
-            case NameClaimed() | NameWon() | NameLost() | NameFenced():
+            case NameRegistered() | NameWon() | NameLost() | NameFenced():
                 self._store_room(old, self._apply_name_ownership_event(room, fact, payload))
             case SupervisorEscalated():
                 self._store_room(old, room)
@@ -245,7 +245,7 @@ class RoomsViewBuilder:
                 )
 
     def _apply_name_ownership_event(
-        self, room: RoomView, fact: Fact, payload: NameClaimed | NameWon | NameLost | NameFenced
+        self, room: RoomView, fact: Fact, payload: NameRegistered | NameWon | NameLost | NameFenced
     ) -> RoomView:
         instance = _instance_on(room, fact.node)
         if instance is not None and instance.epoch != fact.epoch:
@@ -253,7 +253,7 @@ class RoomsViewBuilder:
                 return room  # The room is counted as recovered when it serves.
             instance = None
         match payload:
-            case NameClaimed(token=token):
+            case NameRegistered(token=token):
                 if instance is None or instance.state == "failed":
                     new = RoomInstance(fact.node, fact.epoch, token, "starting", fact.at)
                     return replace(_with_instance(room, new), since=fact.at)

@@ -15,7 +15,7 @@ from msgspec import Meta, Struct
 from cluster.analysis.history import OperationLog
 from cluster.config import MS, SECOND, TimeUs
 from cluster.facts.envelope import Fact
-from cluster.facts.node import NameClaimed, NameWon, RoomStarted, SupervisorEscalated
+from cluster.facts.node import NameRegistered, NameWon, RoomStarted, SupervisorEscalated
 from cluster.node.node import Node
 from cluster.node.rooms.process import RoomProcess
 from cluster.node.rooms.quiz import CLOSE
@@ -32,7 +32,7 @@ from cluster.values.rooms import NO_TOKEN, Token
 Boot = tuple[NodeId, int]
 
 
-ROOM_KINDS: Final = frozenset({RoomStarted, NameWon, NameClaimed, SupervisorEscalated})
+ROOM_KINDS: Final = frozenset({RoomStarted, NameWon, NameRegistered, SupervisorEscalated})
 """The fact types that affect the token checks."""
 
 
@@ -90,7 +90,7 @@ class FencingTokenInvariant:
             case NameWon(room, token):
                 self._check_new_token(fact, "won", room, token)
                 self.check_unique_tokens(room)
-            case NameClaimed(room, token, over):
+            case NameRegistered(room, token, over):
                 self._check_new_token(fact, "claimed", room, token)
                 self.processes[room] = self.processes.get(room, 0) + 1
                 if over >= token:

@@ -7,7 +7,7 @@ from heapq import nlargest
 from typing import Final
 
 from cluster.facts.envelope import Fact
-from cluster.facts.node import NameClaimed, NameFenced, RoomExited
+from cluster.facts.node import NameFenced, NameRegistered, RoomExited
 from cluster.observe.details.room_lanes import locate_room
 from cluster.observe.fold.fold import describe_fact
 from cluster.observe.health.problems.rooms import (
@@ -218,7 +218,7 @@ def _is_bookkeeping(fact: Fact) -> bool:
     """Return whether a fact only accompanies a start or a move, which has its own line."""
     if isinstance(fact.payload, RoomExited):
         return fact.payload.why == "moved"
-    return isinstance(fact.payload, NameClaimed | NameFenced)
+    return isinstance(fact.payload, NameRegistered | NameFenced)
 
 
 def _has_replaced_a_node(scene: Scene, recovery: RoomsRecovery) -> bool:

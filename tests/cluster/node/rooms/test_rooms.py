@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from cluster.facts.node import (
-    NameClaimed,
     NameFenced,
     NameLost,
+    NameRegistered,
     NameWon,
     RoomMoved,
     RoomStarted,
@@ -160,7 +160,7 @@ def test_scores_from_both_sides_of_a_partition_are_summed(show: Show) -> None:
     show.world.run(3)
     assert show.settled("room-7"), took
     assert show.scores("n2", "room-7") == {"ada": 10, "eve": 10, "bob": 10}
-    tokens = [f.token for f in show.world.told(NameClaimed)]
+    tokens = [f.token for f in show.world.told(NameRegistered)]
     assert len(set(tokens)) == len(tokens)
 
 

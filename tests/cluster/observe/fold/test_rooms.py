@@ -14,9 +14,9 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact, Payload
 from cluster.facts.node import (
-    NameClaimed,
     NameFenced,
     NameLost,
+    NameRegistered,
     NameWon,
     NodeStarted,
     RoomCheckpointed,
@@ -95,7 +95,7 @@ def recount(view: ClusterView) -> None:
 
 
 def test_room_is_starting_after_its_claim_and_serving_after_its_start() -> None:
-    claim = (N1, NameClaimed("room-7", Token(1, N1, 7), NO_TOKEN))
+    claim = (N1, NameRegistered("room-7", Token(1, N1, 7), NO_TOKEN))
     assert where(view_after(claim)) == {N1: "starting"}
     view = view_after(claim, started(N1, 1))
     assert where(view) == {N1: "serving"}
@@ -253,7 +253,7 @@ def test_rooms_restarted_on_a_returning_node_count_as_recovered() -> None:
     lab = Fact(LAB, 1, 1, START + SECOND, 0, ProcessObserved(N1, "gone", 0, Address("")))
     born = Fact(N1, 8, 1, START + 2 * SECOND, 0, NodeStarted("demo", 1, 0))
     again = RoomStarted("room-7", "quiz", Token(2, N1, 8), "died", 120, 1_000)
-    claim = NameClaimed("room-7", Token(2, N1, 8), Token(1, N1, 7))
+    claim = NameRegistered("room-7", Token(2, N1, 8), Token(1, N1, 7))
     view = fold(view, [lab, born, Fact(N1, 8, 2, START + 3 * SECOND, 0, claim)])
     assert not view.rooms.recoveries[0].times
     view = fold(view, [Fact(N1, 8, 3, START + 3 * SECOND, 0, again)])
@@ -365,7 +365,7 @@ def test_room_totals_match_a_recount_for_arbitrary_facts(seed: int) -> None:
         token = Token(random.randrange(1, 6), node, 7)
         to = random.choice([n for n in nodes if n != node])
         payload = random.choice([
-            NameClaimed(room, token, NO_TOKEN),
+            NameRegistered(room, token, NO_TOKEN),
             RoomStarted(room, "quiz", token, random.choice(["opened", "died", "moved"]), 9, 9),
             RoomExited(room, token, random.choice(["closed", "crashed", "moved", "failed"])),
             RoomMoveBegan(room, token, to, 9),

@@ -12,9 +12,9 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import (
-    NameClaimed,
     NameFenced,
     NameLost,
+    NameRegistered,
     NameWon,
     RoomCheckpointed,
     RoomExited,
@@ -57,8 +57,8 @@ ONE, TWO = Token(1, N1, 7), Token(2, N2, 7)
 Tell = Callable[[], tuple[Fact, ...]]
 
 SENTENCES: list[tuple[RoomEvent | RoomCheckpointed, str]] = [
-    (NameClaimed("room-7", ONE, NO_TOKEN), "claimed room-7 with token 1"),
-    (NameClaimed("room-7", TWO, ONE), "claimed room-7 with token 2, above n1's 1"),
+    (NameRegistered("room-7", ONE, NO_TOKEN), "claimed room-7 with token 1"),
+    (NameRegistered("room-7", TWO, ONE), "claimed room-7 with token 2, above n1's 1"),
     (NameWon("room-7", TWO, ONE), "merged a duplicate of room-7 from n1"),
     (NameLost("room-7", ONE, N2), "stopped a duplicate of room-7 after a merge on n2"),
     (NameFenced("room-7", ONE, TWO), "is fenced off from room-7: n2 holds a newer token"),
