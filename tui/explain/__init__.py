@@ -19,7 +19,7 @@ Other modules
   explain one operation or key, and `followed` selects that key.
 - `active_faults` keeps the picture of an injected fault in place of unrelated requests.
 - `meaning` holds the statement of a mark or a caption as data.
-- `ring_state`, `forecast` and `claims` decide what is said about the ring, the next events and the
+- `ring_state`, `forecast` and `checks` decide what is said about the ring, the next events and the
   measured results.
 - `lasting`, `background` and `expected` decide what is too brief or too ordinary to mention.
 - `filtering`, `stage_selection` and `followed_process` apply the viewer's filter and selection.

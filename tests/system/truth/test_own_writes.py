@@ -27,7 +27,7 @@ from cluster.values.fault_actions import parse_fault
 from cluster.values.fault_state import FaultRefusedError
 from cluster.values.members import NodeId
 from tests.system.truth.runs.wiretap import Wiretap, values_of
-from tui.explain.claims import check_guarantees
+from tui.explain.checks import check_guarantees
 from tui.explain.stale_reads import annotate_stale_read
 from tui.scene import Scene
 from tui.tabs.registry import paint_screen

@@ -18,7 +18,7 @@ from masterless.cli.cluster_queries import FailureHistory
 from masterless.cli.text.incidents import build_incidents_document, incidents_text
 from tests.system.truth.runs.scenario_run import ScenarioRun
 from tests.system.truth.runs.scenarios import Scenario
-from tui.explain.claims import check_read_write_guarantees
+from tui.explain.checks import check_read_write_guarantees
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
 from tui.tabs.registry import paint_screen

@@ -12,7 +12,7 @@ from cluster.observe.fold.fold import fold
 from cluster.observe.view.model import LAB, ClusterView
 from tests.tui.narrator import QUIET
 from tests.tui.story import view_at
-from tui.explain.claims import check_guarantees
+from tui.explain.checks import check_guarantees
 from tui.scene import Scene
 
 COUNTED = WorkloadCounted(100, 0, 2, 0, 10, 250_000, 10, 10, answered=0.98)

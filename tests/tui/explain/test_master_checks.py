@@ -13,7 +13,7 @@ from cluster.observe.view.model import ClusterView
 from cluster.sim.faults import TimedFault
 from tests.cluster.observe import mastered
 from tests.system.truth.runs.run import Run, setup_of
-from tui.explain.claims import NO_WRITE_LOST, check_guarantees
+from tui.explain.checks import NO_WRITE_LOST, check_guarantees
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
 from tui.tabs.registry import paint_screen

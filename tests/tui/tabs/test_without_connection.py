@@ -19,7 +19,7 @@ from cluster.values.observer.findings import Finding
 from tests.system.truth.runs.late_observer import LateObserver, Schedule
 from tui.draw.frame import Frame, style_by_id
 from tui.draw.themes import DARK
-from tui.explain.claims import check_guarantees
+from tui.explain.checks import check_guarantees
 from tui.panels.ring.summary import summarise_cluster
 from tui.scene import Scene
 from tui.tabs.registry import PAINTERS, paint_screen

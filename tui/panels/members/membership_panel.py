@@ -24,7 +24,7 @@ from cluster.util.text_width import text_width
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, NextColumn, ScreenLink, StyledSpan, StyledText, StyledVariants
 from tui.draw.panel import Box, first_fitting, paint_panel
-from tui.explain.claims import check_read_write_guarantees
+from tui.explain.checks import check_read_write_guarantees
 from tui.explain.filtering import filtered_nodes, hidden_rows_text
 from tui.explain.ring_state import LABEL_WIDTH, sides_in_order
 from tui.panels.external.process_tags import name_counts
@@ -122,10 +122,10 @@ def write_guarantees_legend(scene: Scene, width: int) -> list[StyledText]:
     if engine is not None:
         return [[(f"{engine.engine} is polled every {duration(engine.every_us)}", "faint")]]
     entries: list[StyledText] = []
-    for claim in sorted(check_read_write_guarantees(scene), key=lambda claim: claim.mark != "no"):
-        role = "bad" if claim.mark == "no" else "muted"
-        if text := first_fitting((claim.brief, claim.figure), width - 7):
-            entries.append([claim.symbol_and_colour(SETS[scene.glyphs]), (f" {text}", role)])
+    for check in sorted(check_read_write_guarantees(scene), key=lambda check: check.mark != "no"):
+        role = "bad" if check.mark == "no" else "muted"
+        if text := first_fitting((check.brief, check.figure), width - 7):
+            entries.append([check.symbol_and_colour(SETS[scene.glyphs]), (f" {text}", role)])
     return entries
 
 

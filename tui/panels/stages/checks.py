@@ -11,11 +11,7 @@ from cluster.util.memo import IdentityCache
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, paint_panel
 from tui.draw.wrapping import wrap
-from tui.explain.claims import (
-    GuaranteeResult,
-    audit_result,
-    check_guarantees,
-)
+from tui.explain.checks import GuaranteeResult, audit_result, check_guarantees
 from tui.panels.stages.sides import paint_lines
 from tui.scene import Scene
 
@@ -23,8 +19,8 @@ _MEASURED: Final = IdentityCache[list[GuaranteeResult]](1)
 """The checks of the current frame, whose layout counts them before they are painted."""
 
 
-def _failures_first(claim: GuaranteeResult) -> tuple[bool, bool]:
-    return claim.mark != "no", claim.mark != "open"
+def _failures_first(check: GuaranteeResult) -> tuple[bool, bool]:
+    return check.mark != "no", check.mark != "open"
 
 
 def displayed_checks(scene: Scene, *, failures_first: bool = False) -> list[GuaranteeResult]:
@@ -34,7 +30,7 @@ def displayed_checks(scene: Scene, *, failures_first: bool = False) -> list[Guar
     awaits_audit = scene.view.load is not None and not (
         assessment.has_lost_data or assessment.unreachable
     )
-    if awaits_audit and not any(claim.is_audit for claim in measured):
+    if awaits_audit and not any(check.is_audit for check in measured):
         figure = "not checked yet"
         measured.insert(0, audit_result("pending", figure, f"lost writes: {figure}"))
     return sorted(measured, key=_failures_first) if failures_first else measured
@@ -45,12 +41,12 @@ def paint_checks_panel(frame: Frame, scene: Scene, box: Box) -> None:
     guarantees take priority.
     """
     measured = displayed_checks(scene)
-    violated = sum(claim.mark == "no" for claim in measured)
+    violated = sum(check.mark == "no" for check in measured)
     status = [f"{violated} failing"] if violated else []
     area = box.inset(2, 1)
-    if sum(len(_wrapped_brief(claim, area)) for claim in measured) > area.height:
+    if sum(len(_wrapped_brief(check, area)) for check in measured) > area.height:
         measured.sort(key=_failures_first)
-    ends = accumulate(len(_wrapped_brief(claim, area)) for claim in measured)
+    ends = accumulate(len(_wrapped_brief(check, area)) for check in measured)
     shown = sum(end <= area.height for end in ends)
     legend = checks_legend(scene, measured[shown:])
     inner = paint_panel(
@@ -59,22 +55,22 @@ def paint_checks_panel(frame: Frame, scene: Scene, box: Box) -> None:
     if not measured:
         paint_lines(frame, inner, [(["Nothing has been measured yet."], "faint")])
     y = inner.y
-    for claim in measured[:shown]:
-        mark, role = claim.symbol_and_colour(SETS[scene.glyphs])
+    for check in measured[:shown]:
+        mark, role = check.symbol_and_colour(SETS[scene.glyphs])
         x = frame.text(inner.x, y, mark, role, bold=True) + 1
-        figure_role = role if claim.mark in ("no", "open") else "muted"
-        lines = _wrapped_brief(claim, area)
-        if x + len(claim.text) + len(claim.figure) < inner.right:
-            frame.text(x, y, claim.text, bold=claim.is_audit)
-            frame.text_right(inner.right, y, claim.figure, figure_role)
+        figure_role = role if check.mark in ("no", "open") else "muted"
+        lines = _wrapped_brief(check, area)
+        if x + len(check.text) + len(check.figure) < inner.right:
+            frame.text(x, y, check.text, bold=check.is_audit)
+            frame.text_right(inner.right, y, check.figure, figure_role)
         else:
             frame.write_lines(x, y, lines, figure_role)
         y += len(lines)
 
 
-def _wrapped_brief(claim: GuaranteeResult, area: Box) -> list[str]:
+def _wrapped_brief(check: GuaranteeResult, area: Box) -> list[str]:
     """Return the rows of a check's short form beside its mark."""
-    return wrap(claim.brief, max(1, area.width - 2), break_on_hyphens=False)
+    return wrap(check.brief, max(1, area.width - 2), break_on_hyphens=False)
 
 
 def checks_legend(scene: Scene, checks: list[GuaranteeResult]) -> list[StyledText]:

@@ -18,7 +18,7 @@ from cluster.util.text_width import text_width
 from tui.draw.frame import Frame, ScreenLink, StyledSpan, StyledText, StyledVariants
 from tui.draw.panel import Box, paint_panel
 from tui.draw.wrapping import fit_sentence, wrap
-from tui.explain.claims import GuaranteeResult
+from tui.explain.checks import GuaranteeResult
 from tui.explain.stages import (
     current_stage_index,
     fault_label,

@@ -56,7 +56,7 @@ _BELOW_CHART_ROWS: Final = 7
 _CLIENTS_MIN_ROWS: Final = 4
 _NEXT_MIN_ROWS: Final = 4
 _CHECKS_MIN_ROWS: Final = 4
-CLAIMS_WIDTH: Final = 58
+CHECKS_WIDTH: Final = 58
 _MEASURED_ROWS: Final = 10
 """Rows that the measured stages keep before the chart is shown."""
 
@@ -103,7 +103,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         clients_rows = _fit_clients(clients_rows, rest.height - _CHECKS_MIN_ROWS - 3 - len(stages))
         chart_rows_max = rest.height - max(_BELOW_CHART_ROWS, clients_rows + _CHECKS_MIN_ROWS)
         chart, lower = rest.split_top(min(chart_rows + (step - 1) * len(stages), chart_rows_max))
-        text, measured = lower.split_left(lower.width - min(CLAIMS_WIDTH, lower.width // 2 + 6))
+        text, measured = lower.split_left(lower.width - min(CHECKS_WIDTH, lower.width // 2 + 6))
         clients, measured = measured.split_top(clients_rows)
         paint_clients_panel(frame, scene, clients)
     paint_chart_panel(frame, scene, chart, incident, stages)

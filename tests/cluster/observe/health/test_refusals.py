@@ -31,7 +31,7 @@ from tests.cluster.observe.scenarios import (
 )
 from tests.tui.story import MS, SECOND
 from tests.tui.tabs.overview.simulated import SimulatedCluster
-from tui.explain.claims import check_guarantees, check_read_write_guarantees
+from tui.explain.checks import check_guarantees, check_read_write_guarantees
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
 from tui.tabs.overview.screen import paint

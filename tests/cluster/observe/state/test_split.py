@@ -12,7 +12,7 @@ from cluster.observe.wording.event_log import isolated_nodes_text
 from cluster.values.members import MemberState, NodeId
 from tests.cluster.observe.diagnoses import figures
 from tests.tui.story import KILLED, MS, QUIET, SECOND, split_story, story, view_at
-from tui.explain.claims import check_guarantees
+from tui.explain.checks import check_guarantees
 from tui.explain.forecast import MOST_BACK, RECONNECTED, upcoming_events
 from tui.scene import Scene
 from tui.tabs.members import screen as matrix

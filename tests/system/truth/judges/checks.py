@@ -24,7 +24,7 @@ from tests.system.truth.judges.sides_checks import sides_match_links
 from tests.system.truth.judges.skip_checks import unneeded_stages
 from tests.system.truth.runs.run import Run
 from tui.actions.footer import footer_actions
-from tui.explain.claims import NO_WRITE_LOST, check_guarantees
+from tui.explain.checks import NO_WRITE_LOST, check_guarantees
 from tui.explain.forecast import upcoming_events
 from tui.explain.ring_state import ring_state
 from tui.explain.stages import displayed_incident, recent_incident, stage_state

@@ -29,7 +29,7 @@ from tests.system.truth.judges.verdict_checks import (
 )
 from tests.system.truth.runs.scenario_run import Observation, ScenarioRun
 from tests.system.truth.runs.scenarios import Scenario
-from tui.explain.claims import NO_WRITE_LOST, check_guarantees
+from tui.explain.checks import NO_WRITE_LOST, check_guarantees
 from tui.explain.forecast import RECONNECTED, upcoming_events
 from tui.explain.stages import displayed_incident, stage_state
 from tui.panels.ring.summary import summarise_cluster

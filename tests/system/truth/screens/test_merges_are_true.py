@@ -15,7 +15,7 @@ from cluster.sim.interactive.commands import ObserveKey
 from tests.system.truth.judges.picture_checks import PictureCheck
 from tests.system.truth.runs.request_run import RequestRun
 from tui.explain.caption import merges
-from tui.explain.claims import check_guarantees
+from tui.explain.checks import check_guarantees
 
 pytestmark = [pytest.mark.slow, pytest.mark.long]
 

@@ -17,7 +17,7 @@ from cluster.values.members import MemberState, NodeId
 from tests.system.truth.judges.figure_ledger import CountedCluster
 from tests.system.truth.runs.delivery import StreamedCluster
 from tui.explain.caption import explain_moment
-from tui.explain.claims import check_guarantees
+from tui.explain.checks import check_guarantees
 from tui.explain.followed import followed_copies
 from tui.explain.forecast import upcoming_events
 from tui.explain.pictured_story import pictured_story

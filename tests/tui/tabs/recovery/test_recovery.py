@@ -39,7 +39,7 @@ from tui.chrome.painter import paint_chrome
 from tui.draw.axis import TimeAxis, paint_ticks
 from tui.draw.frame import Frame
 from tui.draw.wrapping import fit_sentence
-from tui.explain.claims import check_guarantees
+from tui.explain.checks import check_guarantees
 from tui.explain.forecast import upcoming_events
 from tui.explain.stages import displayed_incident
 from tui.panels.stages.chart_figures import incident_time_axis

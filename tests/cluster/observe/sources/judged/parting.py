@@ -10,7 +10,7 @@ from cluster.values.members import MemberState, NodeId
 from cluster.values.observer.evidence import Evidence
 from cluster.values.snapshot import EngineInfo, SystemTraits
 from masterless.adapters.erlang.adapter import RECOVERY_NOTES
-from tui.explain.claims import check_guarantees
+from tui.explain.checks import check_guarantees
 from tui.scene import Scene
 
 A, B, C = NAMES = tuple(NodeId(f"{name}@127.0.0.1") for name in "abc")

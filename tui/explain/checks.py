@@ -1,6 +1,6 @@
-"""Measured claims, such as "no acknowledged write lost".
+"""Measured checks, such as "no acknowledged write lost".
 
-A claim appears once it has been measured, always with its figures, and stays visible if it is violated.
+A check appears once it has been measured, always with its figures, and stays visible if it is violated.
 A total says that it is one, and has no green mark while requests fail or data is missing.
 """
 
@@ -30,7 +30,7 @@ from tui.explain.ring_state import sides_in_order
 from tui.explain.stages import scene_incident
 from tui.scene import Scene
 
-ClaimMark = Literal["yes", "no", "open", "pending"]
+CheckMark = Literal["yes", "no", "open", "pending"]
 """The status of a checked guarantee. The status is "pending" until the guarantee has been tested.
 """
 NO_WRITE_LOST: Final = "No acknowledged write lost"
@@ -44,11 +44,11 @@ class GuaranteeResult(Struct, frozen=True):
     whether it holds.
     """
 
-    mark: ClaimMark
+    mark: CheckMark
     text: str
     figure: str
     brief: str
-    """The claim and its figure in at most 34 characters."""
+    """The check and its figure in at most 34 characters."""
     is_audit: bool = False
     """Whether the result comes from the audit, which looks for acknowledged writes."""
 
@@ -72,7 +72,7 @@ def check_guarantees(scene: Scene) -> list[GuaranteeResult]:
         _check_read_back(scene),
         _check_durability(scene),
         _check_own_writes(scene),
-        _check_single_master(scene),  # These two come early, in case not all claims fit.
+        _check_single_master(scene),  # These two come early, in case not all checks fit.
         _check_no_discarded_writes(scene),
         *_check_data(assess(scene.view, scene.now)),
         _check_replicas_current(scene),
@@ -80,7 +80,7 @@ def check_guarantees(scene: Scene) -> list[GuaranteeResult]:
         _check_availability(scene),
     ]
     results = [*_about_clients(scene, results), _check_membership_agreement(scene)]
-    return [claim for claim in results if claim is not None]
+    return [check for check in results if check is not None]
 
 
 def check_read_write_guarantees(scene: Scene) -> list[GuaranteeResult]:
@@ -98,10 +98,10 @@ def check_read_write_guarantees(scene: Scene) -> list[GuaranteeResult]:
 
 def _about_clients(scene: Scene, results: list[GuaranteeResult | None]) -> list[GuaranteeResult]:
     """Return the measured results, without a green mark unless clients are served at present."""
-    measured = [claim for claim in results if claim is not None]
+    measured = [check for check in results if check is not None]
     if not assess_health(scene.view, scene.now).effect.is_impaired:
         return measured
-    return [replace(claim, mark="pending") if claim.mark == "yes" else claim for claim in measured]
+    return [replace(check, mark="pending") if check.mark == "yes" else check for check in measured]
 
 
 def _is_data_missing(scene: Scene) -> bool:
@@ -118,12 +118,12 @@ def _check_read_back(scene: Scene) -> GuaranteeResult | None:
     result = read_back_result(scene.view)
     if result is None:
         return None
-    marks: dict[str, ClaimMark] = {"passed": "yes", "failed": "no", "unverified": "pending"}
+    marks: dict[str, CheckMark] = {"passed": "yes", "failed": "no", "unverified": "pending"}
     text = "Every node finds the writes"
     return GuaranteeResult(marks[result.state], text, result.brief, result.brief)
 
 
-def audit_result(mark: ClaimMark, figure: str, brief: str) -> GuaranteeResult:
+def audit_result(mark: CheckMark, figure: str, brief: str) -> GuaranteeResult:
     return GuaranteeResult(mark, NO_WRITE_LOST, figure, brief, is_audit=True)
 
 
@@ -135,7 +135,7 @@ def _check_own_writes(scene: Scene) -> GuaranteeResult | None:
         return None
     incident = scene_incident(scene)
     since = incident.began if incident is not None else 0
-    mark: ClaimMark = "yes"
+    mark: CheckMark = "yes"
     count, state = 0, "lost"
     if "lost" in fates:
         mark, count = "no", fates.count("lost")
@@ -167,7 +167,7 @@ def _check_durability(scene: Scene) -> GuaranteeResult | None:
         # A workload that reuses its keys has the same sample size each time, so audits are numbered.
         check = f"check {load.audits}" if load.audits else "check"
         return audit_result("yes", figure, f"{check}: 0 of {load.audited:,} writes lost")
-    mark: ClaimMark = "no"
+    mark: CheckMark = "no"
     count, state = assessment.lost_writes, "lost"
     if not count:
         mark, count = "open", assessment.unconfirmed_writes
@@ -187,7 +187,7 @@ def _check_writes_acknowledged(scene: Scene) -> GuaranteeResult | None:
     missed = load.failed + load.maybe
     text = f"{counted(load.acknowledged, 'write')} acknowledged"
     if not missed:  # The client lanes can show failed attempts beside this check.
-        mark: ClaimMark = "open" if _is_data_missing(scene) else "yes"
+        mark: CheckMark = "open" if _is_data_missing(scene) else "yes"
         return GuaranteeResult(
             mark, text, "0 failed after retries", "0 writes failed after retries"
         )
@@ -213,7 +213,7 @@ def _check_availability(scene: Scene) -> GuaranteeResult | None:
     short = outage <= OUTAGE_BOUND_US
     only_writes = load.unwritten_us > load.outage_us
     noun = "write outage" if only_writes else "longest outage"
-    mark: ClaimMark = "yes" if short else "open"
+    mark: CheckMark = "yes" if short else "open"
     if mark == "open" and outage <= scene.view.calm_outage_us:
         mark = "pending"  # The bound applies to failures, and no failure has caused this outage.
     if _is_data_missing(scene):
@@ -279,7 +279,7 @@ def _check_replicas_current(scene: Scene) -> GuaranteeResult | None:
     worst = min(outdated.values(), key=lambda each: (each.state != "diverged", each.is_catching_up))
     label = worst.label
     names = [name for name, each in outdated.items() if each.label == label]
-    mark: ClaimMark = "open" if worst.state != "diverged" and worst.is_catching_up else "no"
+    mark: CheckMark = "open" if worst.state != "diverged" and worst.is_catching_up else "no"
     brief = f"{counted(len(names), 'replica')} {label}"
     return GuaranteeResult(mark, "Replicas are current", f"{join_spaced(names, 2)} {label}", brief)
 
@@ -298,7 +298,7 @@ def _check_data(assessment: Assessment) -> list[GuaranteeResult]:
     return [GuaranteeResult(mark, ALL_DATA_REACHABLE, figure, figure)]
 
 
-def _rate_reachability(assessment: Assessment) -> tuple[ClaimMark, str]:
+def _rate_reachability(assessment: Assessment) -> tuple[CheckMark, str]:
     total = len(assessment.replicas)
     if assessment.unreachable:
         word = "may be missing" if assessment.started_empty else "unreachable"
@@ -323,7 +323,7 @@ def _check_side(assessment: Assessment, side: Side) -> GuaranteeResult:
     """Report what one side can read. The check never passes, because the network is split."""
     partitions = len(assessment.replicas)
     names, count = join_spaced(side.nodes, 4), len(side.readable)
-    mark: ClaimMark = "open" if count == partitions else "no"
+    mark: CheckMark = "open" if count == partitions else "no"
     share = f"{count} of {partitions}"
     if side.is_impaired and count:
         share = f"up to {share}"
