@@ -91,7 +91,7 @@ if TYPE_CHECKING:
     from masterless.api.status import Status
     from masterless.cli.parser import Parser
     from masterless.cli.text.status_report import PredictionStatus
-    from talk.stage.beam.processes import BeamAdapter
+    from talk.slideshow.beam.processes import BeamAdapter
 
     __version__ = VERSION
 
@@ -407,7 +407,7 @@ def load_beam_adapter() -> BeamAdapter:
     lower layers than the adapter.
     """
     from masterless.mix.source import BeamSource, MessageTap
-    from talk.stage.beam.processes import BeamAdapter
+    from talk.slideshow.beam.processes import BeamAdapter
 
     return BeamAdapter(create_decoder=MessageTap, create_source=BeamSource)
 

@@ -22,12 +22,12 @@ from talk.deck.model import Deck, Slide
 from talk.pacing import NO_PAUSES, Pace
 from talk.picture_check import MissingPicture, capture_slide_scene, describe_missing_picture
 from talk.pictures.beam import BeamStatus
-from talk.stage.backends.backend import TalkBackend
-from talk.stage.beam.processes import BeamAdapterLoader
-from talk.stage.beam.slides import shows_detection_times
-from talk.stage.claims import ClaimResult
-from talk.stage.director import CueProgress
-from talk.stage.performance import LOOK_US, RunningTalk, TalkListener
+from talk.slideshow.backends.backend import TalkBackend
+from talk.slideshow.beam.processes import BeamAdapterLoader
+from talk.slideshow.beam.slides import shows_detection_times
+from talk.slideshow.claims import ClaimResult
+from talk.slideshow.director import CueProgress
+from talk.slideshow.performance import LOOK_US, RunningTalk, TalkListener
 
 STEP_US: Final = 50 * MS
 SLIDE_US_MAX: Final = 300 * SECOND

@@ -11,9 +11,9 @@ from typing import Final
 from msgspec import Struct
 
 from talk.pictures.animations import ANIMATED_KINDS
-from talk.stage.layout.body import render_slide_diagram
-from talk.stage.layout.scene import SlideScene
-from talk.stage.performance import RunningTalk
+from talk.slideshow.layout.body import render_slide_diagram
+from talk.slideshow.layout.scene import SlideScene
+from talk.slideshow.performance import RunningTalk
 from tui.scene import Scene
 
 DIAGRAM_SIZE: Final = (94, 22)

@@ -33,7 +33,7 @@ from cluster.util.input_limits import read_file
 from cluster.util.output_files import EXPERIMENT_RESULTS
 from cluster.util.undecodable import UNDECODABLE
 from talk.deck.model import Deck
-from talk.stage.backends.rehearsal_format import (
+from talk.slideshow.backends.rehearsal_format import (
     KIND,
     LEFT,
     RENEWED,
@@ -43,7 +43,7 @@ from talk.stage.backends.rehearsal_format import (
 from tui.dashboard.saving import write_output
 
 if TYPE_CHECKING:
-    from talk.stage.performance import SlideOutcome
+    from talk.slideshow.performance import SlideOutcome
 
 
 # --- slide timings ---------------------------------------------------------------------------------

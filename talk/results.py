@@ -18,8 +18,8 @@ from talk.check import SlideReport
 from talk.deck.model import ALL, Act, DeckClaim, Say, Slide
 from talk.deck.vocabulary import AUDIT
 from talk.pictures.beam import BeamStatus, format_delay_seconds
-from talk.stage.claims import RELATIONS, ClaimResult, format_measurement, format_short_value
-from talk.stage.evidence import REPORTS
+from talk.slideshow.claims import RELATIONS, ClaimResult, format_measurement, format_short_value
+from talk.slideshow.evidence import REPORTS
 
 BEAM_SOURCE: Final = "real BEAM nodes"
 

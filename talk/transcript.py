@@ -21,9 +21,9 @@ from talk.deck.model import Block, Deck, Diagram, Say, Slide
 from talk.deck.titles import with_heading_as_title
 from talk.pictures.bars import parse_bars, parse_figures
 from talk.pictures.outcomes import parse_outcomes
-from talk.stage.backends.rehearsal_format import slide_names
-from talk.stage.layout.chrome import LEFT
-from talk.stage.painting import slide_as_text
+from talk.slideshow.backends.rehearsal_format import slide_names
+from talk.slideshow.layout.chrome import LEFT
+from talk.slideshow.painting import slide_as_text
 from talk.written_steps import with_all_highlights, written_steps
 
 SlideResults = dict[str, list[str]]

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from talk.deck.model import Block, Diagram, Hold, Say, Show, Slide, Step
 from talk.deck.notes import passages
-from talk.stage.layout.scene import displayed_blocks
+from talk.slideshow.layout.scene import displayed_blocks
 
 STATEMENTS: Final = frozenset({"agenda", "outcomes", "result"})
 """The diagrams that show only what the deck states, and therefore belong to no demonstration."""

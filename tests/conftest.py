@@ -50,7 +50,7 @@ SLOW_GROUPS = (
     ("tests/masterless/cli/test_installed.py",),
     ("tests/policy/test_stage_coverage.py",),
     ("tests/masterless/site/test_browser.py",),
-    ("tests/talk/stage/test_measures.py",),
+    ("tests/talk/slideshow/test_measures.py",),
 )
 """Groups of files of slow tests that run in one process each, because they share the CPU, a wheel, a
 collection of all tests, a site or long simulations."""

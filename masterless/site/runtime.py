@@ -27,18 +27,18 @@ UNUSED: Final = re.compile(
     | textual/(demo|widgets)
     | _pyrepl | email | encodings | html | http | multiprocessing | sqlite3 | unittest | wsgiref
     | xml | xmlrpc | logging | urllib
-    | cluster/experiments/pairs | talk/stage/layout | masterless/\w+ | mdit_py_plugins
+    | cluster/experiments/pairs | talk/slideshow/layout | masterless/\w+ | mdit_py_plugins
     | linkify_it | tomllib | textual/document | (?!textual)[^/]+\.dist-info
     | cluster/sim/invariants
     )/
-    | (talk/\w+|talk/stage/(app|navigation|backends/(live|recorded|recording_gaps))|talk/deck/lint
+    | (talk/\w+|talk/slideshow/(app|navigation|backends/(live|recorded|recording_gaps))|talk/deck/lint
     |talk/learn/export|cluster/experiments/compare/real|tui/help/(?:manual_\w+|code_index))\.py
     | (cluster/sim/(trial|http_routes|clients/(public|repeats))|talk/learn/(live|recorder)
     |cluster/observe/recording/(reader|repair|scan))\.py
     | (cluster/observe/sources/(clock_watcher|copy_poller|demo|followed_demo|history|http_probe|live
     |master_alias|node_certificates|pod_evidence|polled|routed)
     |cluster/observe/polling/(adapter|addresses|base|certificates|checks|mesh|passwords|poller)
-    |talk/stage/(dashboard|dashboard_choice|number_input|painting|reload|text_pager))\.py
+    |talk/slideshow/(dashboard|dashboard_choice|number_input|painting|reload|text_pager))\.py
     | (textual/(_binary_encode|_doc|_markup_playground|_text_area_theme|_win_sleep)
     |markdown_it/cli/parse|platformdirs/ios|ctypes/(wintypes|macholib/\w+)|pty)\.py
     | rich/_unicode_data/unicode([4-9]|1[0-6])-[\d-]+\.py  # Rich loads only the newest table.

@@ -1,7 +1,7 @@
 """Lint warnings for valid decks, such as too much text, a missing fallback or an undecidable claim.
 
 A deck with warnings can still be presented. Only `talk --check` verifies its claims, and
-`talk.stage.painting` detects content that doesn't fit the screen. This module does no I/O.
+`talk.slideshow.painting` detects content that doesn't fit the screen. This module does no I/O.
 """
 
 from __future__ import annotations

@@ -117,7 +117,7 @@ class Predicate(Struct, frozen=True):
     """
 
     measure: str
-    """One of `talk.stage.measures.MEASURES`."""
+    """One of `talk.slideshow.measures.MEASURES`."""
     args: tuple[str, ...] = ()
     relation: Relation = ">="
     bound: float = 0.0

@@ -22,12 +22,8 @@ from cluster.sim.stepping.gate import ActionSummary
 from cluster.sim.stepping.steps import StepCommand, StepState
 from cluster.values.key_requests import Quorums
 from cluster.values.members import NodeId
-from talk.stage.backends.backend import (
-    NO_CLUSTER,
-    ManualBackend,
-    TalkBackend,
-)
-from talk.stage.backends.simulated import CATCH_UP_MAX_US, SimulatedBackend
+from talk.slideshow.backends.backend import NO_CLUSTER, ManualBackend, TalkBackend
+from talk.slideshow.backends.simulated import CATCH_UP_MAX_US, SimulatedBackend
 from tui.step_mode import Steppable
 
 _POLL_S: Final = 0.02

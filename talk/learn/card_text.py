@@ -19,7 +19,7 @@ from talk.learn.controls import user_input_for_action
 from talk.learn.lesson import LessonStep, manual_page_name
 from talk.learn.state import LessonState, StepOutcome
 from talk.pictures.code import highlight_syntax
-from talk.stage.claims import ClaimResult, format_short_value
+from talk.slideshow.claims import ClaimResult, format_short_value
 from tui.draw.frame import StyledText
 from tui.keymap import PROGRAM
 

@@ -9,7 +9,7 @@ from talk.learn.backends import LessonBackend
 from talk.learn.lesson import Lesson
 from talk.learn.session import TICK_US, LessonSession
 from talk.learn.state import LessonState
-from talk.stage.claims import format_claim
+from talk.slideshow.claims import format_claim
 
 
 async def run_lesson(

@@ -32,7 +32,7 @@ from talk.deck.model import (
 from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.titles import with_heading_as_title
 from talk.deck.vocabulary import BEAM, LIVES, MASTER, STEP_VERBS, DiagramKind
-from talk.stage.key_measures import LESSON_MEASURES
+from talk.slideshow.key_measures import LESSON_MEASURES
 
 BUNDLED: Final = Path(__file__).resolve().parents[1] / "lessons"
 _RING: Final = DiagramKind(

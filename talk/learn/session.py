@@ -19,9 +19,9 @@ from talk.deck.model import Act, Wait
 from talk.learn.backends import LessonBackend
 from talk.learn.lesson import Lesson
 from talk.learn.state import LessonState, StepOutcome
-from talk.stage.claims import ClaimResult, describe_predicate, is_met
-from talk.stage.evidence import KeyActivity
-from talk.stage.performance import RunningTalk, SlideOutcome
+from talk.slideshow.claims import ClaimResult, describe_predicate, is_met
+from talk.slideshow.evidence import KeyActivity
+from talk.slideshow.performance import RunningTalk, SlideOutcome
 from tui.explain.stale_reads import annotate_stale_read
 
 TICK_US: Final = 100 * MS

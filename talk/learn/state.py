@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from cluster.observe.view.key_operation import KeyOperation
 from talk.learn.lesson import Lesson, LessonStep
-from talk.stage.claims import ClaimResult
+from talk.slideshow.claims import ClaimResult
 
 IsNewStep = bool
 Phase = Literal["preparing", "ready", "running", "failed"]

@@ -20,8 +20,8 @@ from cluster.runtime import clock
 from cluster.util.input_limits import read_file
 from cluster.util.undecodable import UNDECODABLE
 from talk.deck.model import Deck, is_in_main_sequence
-from talk.stage.app import ResumePoint, StageApp
-from talk.stage.backends.rehearsal_format import slide_names
+from talk.slideshow.app import ResumePoint, SlideshowApp
+from talk.slideshow.backends.rehearsal_format import slide_names
 from tui.dashboard.saving import overwrite_text_file
 
 AGE_MAX_S: Final = 3600
@@ -69,7 +69,7 @@ class Bookmark:
                 self.resume_point = ResumePoint(slide_index, position.elapsed_s)
                 self.token = position.token
 
-    def update(self, app: StageApp) -> None:
+    def update(self, app: SlideshowApp) -> None:
         """Save the live slide and the elapsed time whenever one of them has changed."""
         place, elapsed_s = app.performance.director.place, app.elapsed_s
         is_undecided = app.resume_offer is not None
@@ -83,7 +83,7 @@ class Bookmark:
             self._path.touch(mode=0o600)
             overwrite_text_file(self._path, msgspec.json.encode(position).decode())
 
-    def on_quit(self, app: StageApp) -> None:
+    def on_quit(self, app: SlideshowApp) -> None:
         """Discard the token, but keep the position of an unfinished talk, in case of a wrong key."""
         if self._path is not None:
             with suppress(OSError):

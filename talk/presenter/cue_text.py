@@ -22,7 +22,7 @@ from talk.deck.model import (
 )
 from talk.presenter.follower import StepTiming, TalkTimingTracker
 from talk.presenter.model import CueStepLine, LineState
-from talk.stage.director import CueProgress, DeckRunner
+from talk.slideshow.director import CueProgress, DeckRunner
 
 _StateAndDetail = tuple[LineState, str]
 CUES_MAX: Final = 60

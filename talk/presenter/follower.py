@@ -7,7 +7,7 @@ from typing import Final
 from msgspec import Struct
 
 from talk.deck.model import is_in_main_sequence
-from talk.stage.director import CueProgress, DeckRunner
+from talk.slideshow.director import CueProgress, DeckRunner
 
 STARTUP_SAMPLES_MAX: Final = 20
 """Number of recent cluster startup times to keep. Their median estimates the next startup."""

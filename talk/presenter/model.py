@@ -12,8 +12,8 @@ from typing import Final, Literal, Protocol
 import msgspec
 from msgspec import Struct
 
-from talk.stage.claims import ClaimState
-from talk.stage.commands import PresenterCommand
+from talk.slideshow.claims import ClaimState
+from talk.slideshow.commands import PresenterCommand
 
 # --- messages from a view --------------------------------------------------------------------------
 
@@ -29,7 +29,7 @@ class PresenterKeyPress(Struct, frozen=True, forbid_unknown_fields=True):
     """The target slide of a `go` command, counted from 1."""
 
 
-class StageControls(Protocol):
+class SlideshowControls(Protocol):
     """The interface through which a presenter view controls the talk's main display."""
 
     @property
@@ -195,4 +195,4 @@ class PresenterSnapshot(Struct, frozen=True, tag="desk"):
     """The warning that the displayed demonstration is a recording, with the reason."""
 
 
-StageMessage = DeckOutline | PresenterSnapshot
+SlideshowMessage = DeckOutline | PresenterSnapshot

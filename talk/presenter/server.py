@@ -28,13 +28,13 @@ from talk.presenter.follower import TalkTimingTracker
 from talk.presenter.model import (
     KEY_MESSAGE_BYTES_MAX,
     PresenterKeyPress,
-    StageControls,
+    SlideshowControls,
     decode_key_press,
 )
 from talk.presenter.state import build_presenter_snapshot
 from talk.presenter.timing import build_deck_outline
 from talk.rehearsal import UNKNOWN, TalkTimings
-from talk.stage.performance import RunningTalk
+from talk.slideshow.performance import RunningTalk
 from tui.draw.frame import Frame
 from tui.draw.svg import frame_to_svg
 from tui.web.options import url_host
@@ -231,7 +231,7 @@ class PresenterViewServer:
     def __init__(
         self,
         performance: RunningTalk,
-        controls: StageControls,
+        controls: SlideshowControls,
         timings: TalkTimings = UNKNOWN,
         clock: Callable[[], float] = monotonic,
         stage: TalkDisplay | None = None,

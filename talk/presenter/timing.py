@@ -14,7 +14,7 @@ from talk.deck.titles import slide_title
 from talk.presenter.follower import TalkTimingTracker
 from talk.presenter.model import DeckOutline, PaceBaseline, SlideKind, SlideOverviewEntry, TalkPace
 from talk.rehearsal import TalkTimings
-from talk.stage.backends.rehearsal_format import slide_names
+from talk.slideshow.backends.rehearsal_format import slide_names
 
 ALPHABET: Final = "abcdefghijklmnopqrstuvwxyz"
 

@@ -28,7 +28,7 @@ from typing import NamedTuple
 from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from talk.deck.model import diagrams_of
 from talk.deck.parser import open_deck
-from talk.stage.performance import has_python_cluster
+from talk.slideshow.performance import has_python_cluster
 from tests.bench.dashboard import ROOT, drain, processor_s, spawn, wait_for_exit
 from tests.bench.figures import figure
 

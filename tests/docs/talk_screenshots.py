@@ -25,10 +25,10 @@ from talk.learn.screen import (
 )
 from talk.learn.session import LessonSession
 from talk.pictures.slide import DiagramData
-from talk.stage.backends.recorded import open_recording
-from talk.stage.measures import MEASURES
-from talk.stage.painting import paint_slide
-from talk.stage.performance import RunningTalk
+from talk.slideshow.backends.recorded import open_recording
+from talk.slideshow.measures import MEASURES
+from talk.slideshow.painting import paint_slide
+from talk.slideshow.performance import RunningTalk
 from tests.docs.printed_commands import command_above, option_value
 from tui.draw.frame import Frame
 from tui.scene import Scene

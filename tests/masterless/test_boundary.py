@@ -20,7 +20,7 @@ import os, sys
 
 class ImportLogger:
     def find_spec(self, name, path, target=None):
-        if name.startswith(("masterless", "cluster.node.node", "tui.dashboard", "talk.stage")):
+        if name.startswith(("masterless", "cluster.node.node", "tui.dashboard", "talk.slideshow")):
             with open(os.environ["IMPORT_LOG"], "a") as log:
                 log.write(name + "\\n")
 
@@ -67,7 +67,11 @@ def test_tour_status_inspect_and_the_recorded_talk_load_no_addon(import_log: Pat
     assert run("talk", "--recorded", "--check") == 0
 
     imported = set(import_log.read_text().split())
-    assert {"cluster.node.node", "tui.dashboard.app", "talk.stage.backends.recorded"} <= imported
+    assert {
+        "cluster.node.node",
+        "tui.dashboard.app",
+        "talk.slideshow.backends.recorded",
+    } <= imported
     addons = tuple(f"masterless.{name}" for name in ("adapters", "mix", "site", "maelstrom"))
     assert {name for name in imported if name.startswith(addons)} == set()
 

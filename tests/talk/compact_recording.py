@@ -27,7 +27,7 @@ from cluster.observe.recording.timeline import read_view
 from cluster.observe.recording.writer import Writer
 from cluster.observe.view.model import ClusterView
 from masterless.cli.commands.talk_deck import BUNDLED_DECK
-from talk.stage.backends.recorded import parse_slide_segments
+from talk.slideshow.backends.recorded import parse_slide_segments
 
 BUNDLED_RECORDING = Path(BUNDLED_DECK).with_suffix(".rec")
 FOLD_FACTS_MAX = 2 * VIEW_FACTS

@@ -11,9 +11,9 @@ from talk.check import DeckReport, SlideReport, check_deck
 from talk.deck.model import Deck, Slide, slide_actions
 from talk.deck.parser import open_deck
 from talk.pacing import Pace, step_count
-from talk.stage.backends.pair_worker import ExperimentWorkers
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.measures import MEASURES
+from talk.slideshow.backends.pair_worker import ExperimentWorkers
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.measures import MEASURES
 
 SEED = 1
 """The seed of the saved experiment results, which don't depend on the pace."""

@@ -14,7 +14,7 @@ from time import time_ns
 from typing import Final
 
 from masterless import load_beam_adapter
-from talk.stage.beam.processes import BeamNodes, is_elixir_installed
+from talk.slideshow.beam.processes import BeamNodes, is_elixir_installed
 
 RECORDED_COMMANDS: Final = (
     (1.5, "crash room-7"),

@@ -27,12 +27,12 @@ from talk.picture_check import capture_slide_scene
 from talk.pictures.animations import ANIMATED_KINDS
 from talk.pictures.slide import BEAM_LABEL, SCHEMATIC_LABEL
 from talk.results import BEAM_SOURCE, texts_by_source, written_results
-from talk.stage.backends.recorded import open_recording
-from talk.stage.backends.rehearsal_format import slide_names
-from talk.stage.layout.body import render_slide_diagram
-from talk.stage.layout.scene import SlideScene
-from talk.stage.measures import MEASURES
-from talk.stage.performance import RunningTalk
+from talk.slideshow.backends.recorded import open_recording
+from talk.slideshow.backends.rehearsal_format import slide_names
+from talk.slideshow.layout.body import render_slide_diagram
+from talk.slideshow.layout.scene import SlideScene
+from talk.slideshow.measures import MEASURES
+from talk.slideshow.performance import RunningTalk
 from talk.transcript import (
     BUNDLED_PICTURES,
     BUNDLED_RESULTS,

@@ -6,10 +6,10 @@ from cluster.experiments.pairs.model import PAIRS
 from talk.check import DeckReport, check_deck
 from talk.deck.model import Deck
 from talk.deck.parser import read_deck
-from talk.stage.backends.backend import TalkBackend
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.measures import MEASURES
-from talk.stage.performance import RunningTalk, TalkListener
+from talk.slideshow.backends.backend import TalkBackend
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.measures import MEASURES
+from talk.slideshow.performance import RunningTalk, TalkListener
 
 GOOD = """\
 ---

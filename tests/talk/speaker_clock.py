@@ -12,9 +12,9 @@ from cluster.observe.view.model import ClusterView
 from talk.check import DeckReport, check_deck
 from talk.deck.model import Deck
 from talk.pacing import Pace
-from talk.stage.backends.recorded import RecordedBackend, load_experiment_results
-from talk.stage.backends.rehearsal_format import experiment_results_path
-from talk.stage.performance import RunningTalk
+from talk.slideshow.backends.recorded import RecordedBackend, load_experiment_results
+from talk.slideshow.backends.rehearsal_format import experiment_results_path
+from talk.slideshow.performance import RunningTalk
 
 FRAME_US = 33 * MS
 LOADING_US = 200 * MS

@@ -14,10 +14,10 @@ from talk.check import check_deck
 from talk.deck.model import Deck, is_in_main_sequence
 from talk.deck.parser import open_deck
 from talk.report import failure_lines
-from talk.stage.backends.recorded import open_recording
-from talk.stage.measures import MEASURES
-from talk.stage.painting import SlideScene, paint_slide
-from talk.stage.performance import RunningTalk
+from talk.slideshow.backends.recorded import open_recording
+from talk.slideshow.measures import MEASURES
+from talk.slideshow.painting import SlideScene, paint_slide
+from talk.slideshow.performance import RunningTalk
 from tests.talk.speaker_clock import play_as_speaker
 
 SLIDES = Path(__file__).resolve().parents[2] / "talk" / "slides"
@@ -29,7 +29,7 @@ RERECORD = "rerecord: talk --check --real --rehearse FILE.rec"
 
 @pytest.fixture(name="deck")
 def _deck(monkeypatch: pytest.MonkeyPatch) -> Deck:
-    monkeypatch.setattr("talk.stage.backends.recorded.TICK_S", 0)
+    monkeypatch.setattr("talk.slideshow.backends.recorded.TICK_S", 0)
     return open_deck(str(SLIDES / "road.md"), measures=MEASURES, experiment_names=frozenset(PAIRS))
 
 

@@ -8,7 +8,7 @@ from talk.check import check_deck
 from talk.deck.grammar.tokens import suggest_keyword
 from talk.deck.model import Deck, Say
 from talk.report import slide_summary_line, summary_line
-from talk.stage.backends.simulated import SimulatedBackend
+from talk.slideshow.backends.simulated import SimulatedBackend
 from tests.talk.small_decks import read
 
 

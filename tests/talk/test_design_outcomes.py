@@ -10,8 +10,8 @@ from talk.check import check_deck
 from talk.deck.model import diagrams_of
 from talk.deck.parser import open_deck
 from talk.pictures.outcomes import Outcome, parse_outcomes
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.beam.cluster import RECORDED_FINAL, BeamRecording
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.beam.cluster import RECORDED_FINAL, BeamRecording
 from tests.talk.record_beam_nodes import SPLIT_SIDES
 from tests.talk.small_decks import read
 

@@ -15,9 +15,9 @@ from talk.check import DeckReport, SlideReport, check_deck
 from talk.deck.parser import open_deck
 from talk.notebook import FORCE_MARKDOWN, render_notebook
 from talk.report import summary_line
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.beam.processes import is_elixir_installed
-from talk.stage.measures import MEASURES
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.beam.processes import is_elixir_installed
+from talk.slideshow.measures import MEASURES
 from tests.talk.small_decks import GOOD, read
 
 ROOT = Path(__file__).parents[2]

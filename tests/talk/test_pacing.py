@@ -10,7 +10,7 @@ from cluster.config import SECOND
 from talk.check import SlideReport, check_deck
 from talk.deck.model import DeckError
 from talk.pacing import NO_PAUSES, Pace
-from talk.stage.backends.simulated import SimulatedBackend
+from talk.slideshow.backends.simulated import SimulatedBackend
 from tests.talk.small_decks import read
 
 SIX_SECONDS = "word " * 14

@@ -14,8 +14,8 @@ from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from masterless.cli.commands.talk_files import record_rehearsal
 from talk.deck.model import line_text
 from talk.deck.parser import open_deck
-from talk.stage.app import StageApp
-from talk.stage.backends.recording_gaps import gap_notes, gap_notice, unrecorded_slides
+from talk.slideshow.app import SlideshowApp
+from talk.slideshow.backends.recording_gaps import gap_notes, gap_notice, unrecorded_slides
 
 pytestmark = pytest.mark.slow
 
@@ -115,7 +115,7 @@ def test_stage_reports_the_slide_at_the_start_and_after_a_reload_that_keeps_the_
             while not condition():  # noqa: ASYNC110
                 await asyncio.sleep(0.02)
 
-    async def present(app: StageApp, **_options: object) -> int:
+    async def present(app: SlideshowApp, **_options: object) -> int:
         talk = app.performance
         async with app.run_test(size=(80, 24)):
             await until(lambda: talk.renewed)

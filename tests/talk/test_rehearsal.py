@@ -17,10 +17,10 @@ from talk.check import DeckReport, check_deck
 from talk.deck.model import Act, ClusterSpec, Deck
 from talk.rehearsal import KIND, RehearsalRecorder, experiment_results_path, slide_names
 from talk.report import failure_lines
-from talk.stage.backends.backend import TalkBackendError
-from talk.stage.backends.recorded import RecordedBackend, open_recording, parse_slide_segments
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.performance import RunningTalk
+from talk.slideshow.backends.backend import TalkBackendError
+from talk.slideshow.backends.recorded import RecordedBackend, open_recording, parse_slide_segments
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.performance import RunningTalk
 from tests.talk.small_decks import GOOD, checked, read
 
 TWO = (

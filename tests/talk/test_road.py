@@ -23,11 +23,11 @@ from talk.deck.model import Deck, Hold, Show, Slide, diagrams_of, is_in_main_seq
 from talk.deck.notes import passages
 from talk.deck.parser import open_deck
 from talk.deck.vocabulary import STORY_STAGES
-from talk.stage.app import StageOptions
-from talk.stage.backends.pair_worker import ExperimentWorkers
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.claims import format_claim
-from talk.stage.measures import MEASURES
+from talk.slideshow.app import SlideshowOptions
+from talk.slideshow.backends.pair_worker import ExperimentWorkers
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.claims import format_claim
+from talk.slideshow.measures import MEASURES
 from tui.keymap import PROGRAM
 
 SEED = 7
@@ -250,7 +250,7 @@ def test_every_claim_of_the_talk_holds_on_simulated_nodes() -> None:
 @pytest.mark.slow
 @pytest.mark.long
 def test_broadcast_on_the_overlay_slide_reaches_all_700_survivors() -> None:
-    _, _, disaster, _ = record_broadcast_traces(StageOptions().seed)
+    _, _, disaster, _ = record_broadcast_traces(SlideshowOptions().seed)
     assert disaster.count_peers_reached_by(disaster.duration_us) == disaster.live_peer_count == 700
     figures = [diagram.options for slide in main_slides() for diagram in diagrams_of(slide)]
     links_per_node = round(2 * disaster.links / PEERS)

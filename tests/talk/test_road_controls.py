@@ -17,13 +17,13 @@ from masterless.cli.commands.talk_deck import bundled_outline
 from masterless.cli.commands.talk_present import TITLE_KEY_HINT
 from talk.deck.model import Act, Sleep, Slide, Wait, is_in_main_sequence, slide_actions
 from talk.deck.notes import passage_after, step_count
-from talk.stage.app import StageApp, StageOptions
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.director import SKIP_HINT
-from talk.stage.layout.notes import notes_pages
-from talk.stage.painting import SlideScene, paint_slide
-from talk.stage.performance import RunningTalk, has_python_cluster
-from tests.talk.stage.decks import Board
+from talk.slideshow.app import SlideshowApp, SlideshowOptions
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.director import SKIP_HINT
+from talk.slideshow.layout.notes import notes_pages
+from talk.slideshow.painting import SlideScene, paint_slide
+from talk.slideshow.performance import RunningTalk, has_python_cluster
+from tests.talk.slideshow.decks import Board
 from tui.scene import Scene
 
 DECK = bundled_outline().deck
@@ -31,9 +31,9 @@ DEMONSTRATIONS = [slide for slide in DECK.slides if slide.cues and not slide.is_
 
 
 @asynccontextmanager
-async def open_slide(number: int) -> AsyncGenerator[StageApp]:
+async def open_slide(number: int) -> AsyncGenerator[SlideshowApp]:
     talk = RunningTalk(DECK, SimulatedBackend(1), unattended=True)
-    app = StageApp(talk, StageOptions(start=number - 1, key_hint=TITLE_KEY_HINT), {})
+    app = SlideshowApp(talk, SlideshowOptions(start=number - 1, key_hint=TITLE_KEY_HINT), {})
     with patch.object(app.films, "start_simulations"):
         async with app.run_test(size=(80, 24)):
             await press(app)
@@ -42,7 +42,7 @@ async def open_slide(number: int) -> AsyncGenerator[StageApp]:
     assert app.failure is None
 
 
-async def press(app: StageApp, *keys: str) -> None:
+async def press(app: SlideshowApp, *keys: str) -> None:
     for key in keys:
         await app.on_event(Key(key, key if len(key) == 1 else None))
     await asyncio.sleep(0.05)
@@ -51,12 +51,12 @@ async def press(app: StageApp, *keys: str) -> None:
     app.tick()
 
 
-async def finish_step(app: StageApp) -> None:
+async def finish_step(app: SlideshowApp) -> None:
     while app.performance.director.wait_reason() != "key":
         await press(app)
 
 
-def footer(app: StageApp) -> str:
+def footer(app: SlideshowApp) -> str:
     return " ".join(app.frame.lines()[-2:])
 
 

@@ -14,11 +14,11 @@ from cluster.observe.view.screen_names import TAB_DIGITS
 from cluster.values.members import NodeId
 from masterless.cli.commands.talk_deck import BUNDLED_DECK, bundled_outline
 from talk.deck.model import Slide, is_in_main_sequence
-from talk.stage.app import StageApp, StageOptions
-from talk.stage.backends.backend import TalkBackend
-from talk.stage.backends.recorded import RecordedBackend, open_recording
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.performance import RunningTalk, has_python_cluster
+from talk.slideshow.app import SlideshowApp, SlideshowOptions
+from talk.slideshow.backends.backend import TalkBackend
+from talk.slideshow.backends.recorded import RecordedBackend, open_recording
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.performance import RunningTalk, has_python_cluster
 
 pytestmark = pytest.mark.slow
 
@@ -31,9 +31,9 @@ def recording() -> RecordedBackend:
 
 
 @asynccontextmanager
-async def open_slide(number: int, backend: TalkBackend) -> AsyncGenerator[StageApp]:
+async def open_slide(number: int, backend: TalkBackend) -> AsyncGenerator[SlideshowApp]:
     talk = RunningTalk(DECK, backend, unattended=True)
-    app = StageApp(talk, StageOptions(), {})
+    app = SlideshowApp(talk, SlideshowOptions(), {})
     try:
         talk.go_to_slide(number - 1)
         await finish_step(app)
@@ -42,7 +42,7 @@ async def open_slide(number: int, backend: TalkBackend) -> AsyncGenerator[StageA
         await talk.stop()
 
 
-async def finish_step(app: StageApp) -> None:
+async def finish_step(app: SlideshowApp) -> None:
     talk = app.performance
     for _ in range(3000):
         await talk.wait_until_idle()
@@ -53,7 +53,7 @@ async def finish_step(app: StageApp) -> None:
     pytest.fail(f"slide {talk.director.slide.number} is stuck")
 
 
-async def each_step(app: StageApp) -> AsyncIterator[Slide]:
+async def each_step(app: SlideshowApp) -> AsyncIterator[Slide]:
     director = app.performance.director
     yield director.slide
     while director.has_more_steps:
@@ -62,7 +62,7 @@ async def each_step(app: StageApp) -> AsyncIterator[Slide]:
         yield director.slide
 
 
-def look_at_tabs(app: StageApp, digits: str) -> list[str]:
+def look_at_tabs(app: SlideshowApp, digits: str) -> list[str]:
     """Open the dashboard, and return the text of some tabs at both sizes."""
     app.action_press("dashboard")
     dashboard = app.dashboard

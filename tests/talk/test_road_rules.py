@@ -24,8 +24,8 @@ from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from masterless.cli.commands.talk_project import PROJECT, project_files
 from talk.check import check_deck
 from talk.deck.model import Slide, line_text
-from talk.stage.backends.live import LiveBackend
-from talk.stage.beam.processes import is_elixir_installed
+from talk.slideshow.backends.live import LiveBackend
+from talk.slideshow.beam.processes import is_elixir_installed
 from tests.talk.pictures.slide_steps import deck_at
 
 MERGE, MONITOR = "After a netsplit, merge", "OTP tells each node"
@@ -92,7 +92,7 @@ def quiz(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for path in project_files():
         (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(PROJECT / path, tmp_path / path)
-    monkeypatch.setattr("talk.stage.beam.processes.PROJECT", tmp_path)
+    monkeypatch.setattr("talk.slideshow.beam.processes.PROJECT", tmp_path)
     return tmp_path
 
 

@@ -10,9 +10,9 @@ from cluster.config import MS
 from masterless.cli.commands.talk_deck import bundled_outline
 from talk.deck.model import is_in_main_sequence
 from talk.deck.notes import step_count
-from talk.stage.backends.recorded import open_recording
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.performance import RunningTalk
+from talk.slideshow.backends.recorded import open_recording
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.performance import RunningTalk
 
 DECK = bundled_outline().deck
 STEPS = [

@@ -11,9 +11,9 @@ from masterless.cli.commands.talk_deck import first_slide_index
 from masterless.cli.commands.talk_export import page
 from talk.deck.model import Deck
 from talk.outline import TalkOutline
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.beam.slides import BeamSlideController
-from talk.stage.layout.chrome import format_slide_position
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.beam.slides import BeamSlideController
+from talk.slideshow.layout.chrome import format_slide_position
 from tests.talk.deck.writing import fenced
 from tests.talk.small_decks import checked, read
 
@@ -59,7 +59,7 @@ async def test_beam_nodes_start_ahead_of_presented_slides_only(
     demo = fenced("cue", f"beam {action}")
     for deck, starts in ((deck_of("", SKIP + demo), False), (deck_of("", SKIP, SKIP, demo), True)):
         start = Mock()
-        monkeypatch.setattr("talk.stage.beam.cluster.BeamCluster.start_in_background", start)
+        monkeypatch.setattr("talk.slideshow.beam.cluster.BeamCluster.start_in_background", start)
         controller = BeamSlideController(deck, load_adapter=None, real_time=False)
         controller.enter_slide(0)
         controller.cluster = controller.cluster_of(len(deck.slides) - 1)

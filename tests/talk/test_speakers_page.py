@@ -21,14 +21,14 @@ from textual.keys import _character_to_key
 from cluster.config import MS, SECOND
 from masterless.cli.commands.talk_deck import BUNDLED_DECK, bundled_outline
 from talk.deck.model import is_in_main_sequence
-from talk.stage.app import StageApp, StageOptions
-from talk.stage.backends.pair_worker import ExperimentWorkers
-from talk.stage.backends.recorded import load_experiment_results
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.navigation import SHOWN_EARLIER
-from talk.stage.painting import SEARCH_HINT
-from talk.stage.performance import RunningTalk
-from talk.stage.question_input import QuestionInput
+from talk.slideshow.app import SlideshowApp, SlideshowOptions
+from talk.slideshow.backends.pair_worker import ExperimentWorkers
+from talk.slideshow.backends.recorded import load_experiment_results
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.navigation import SHOWN_EARLIER
+from talk.slideshow.painting import SEARCH_HINT
+from talk.slideshow.performance import RunningTalk
+from talk.slideshow.question_input import QuestionInput
 from tui.actions.commands import parse_command
 from tui.explain.last_join import modulo_moved_share
 
@@ -140,12 +140,12 @@ def question_of(answer: Answer) -> str:
 
 
 @asynccontextmanager
-async def open_q_and_a() -> AsyncGenerator[StageApp]:
+async def open_q_and_a() -> AsyncGenerator[SlideshowApp]:
     records = load_experiment_results(BUNDLED_DECK.with_suffix(".pairs.json"))
-    workers = ExperimentWorkers(StageOptions().seed)
+    workers = ExperimentWorkers(SlideshowOptions().seed)
     workers.preload_results(records.values())
     talk = RunningTalk(DECK, SimulatedBackend(workers.seed, workers), unattended=True)
-    app = StageApp(talk, StageOptions(start=Q_AND_A - 1), {})
+    app = SlideshowApp(talk, SlideshowOptions(start=Q_AND_A - 1), {})
     try:
         with patch.object(app.films, "start_simulations"):
             async with app.run_test(size=SIZE):
@@ -156,14 +156,14 @@ async def open_q_and_a() -> AsyncGenerator[StageApp]:
     assert app.failure is None
 
 
-async def tick(app: StageApp) -> None:
+async def tick(app: SlideshowApp) -> None:
     await asyncio.sleep(TICK_US / SECOND)
     await app.performance.wait_until_idle()
     await app.performance.backend.pass_time(TICK_US)
     app.tick()
 
 
-async def finish_step(app: StageApp) -> None:
+async def finish_step(app: SlideshowApp) -> None:
     for _ in range(TICKS_MAX):
         await tick(app)
         if app.performance.director.wait_reason() in ("key", "end"):
@@ -171,21 +171,21 @@ async def finish_step(app: StageApp) -> None:
     pytest.fail(f"slide {app.performance.director.slide.number} is stuck")
 
 
-async def press(app: StageApp, keys: list[str]) -> None:
+async def press(app: SlideshowApp, keys: list[str]) -> None:
     for key in keys:
         event = Key(_character_to_key(key), key) if len(key) == 1 else Key(key, None)
         await app.on_event(event)
         await asyncio.sleep(0.1)
 
 
-async def pause(app: StageApp) -> None:
+async def pause(app: SlideshowApp) -> None:
     await finish_step(app)
     if app.dashboard is not None:
         for _ in range(PAUSE_US // TICK_US):
             await tick(app)
 
 
-def screen_text(app: StageApp) -> str:
+def screen_text(app: SlideshowApp) -> str:
     view = app.query_one("FrameView")
     return "\n".join(view.render_line(y).text for y in range(SIZE[1]))
 

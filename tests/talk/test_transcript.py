@@ -10,7 +10,7 @@ import pytest
 import masterless
 from masterless.cli.commands.talk_deck import bundled_outline
 from talk.deck.model import Say
-from talk.stage.backends.rehearsal_format import slide_names
+from talk.slideshow.backends.rehearsal_format import slide_names
 from talk.transcript import (
     TextPicture,
     load_bundled_pictures,
@@ -51,7 +51,7 @@ def printed_words(capsys: pytest.CaptureFixture[str], *arguments: str) -> str:
 
 @pytest.mark.slow
 def test_bundled_talk_has_its_outline_captions_and_results(capsys, monkeypatch) -> None:
-    monkeypatch.setattr("talk.stage.performance.RunningTalk.__init__", pytest.fail)
+    monkeypatch.setattr("talk.slideshow.performance.RunningTalk.__init__", pytest.fail)
     deck, results, text = bundled_outline().deck, load_bundled_results(), printed_words(capsys)
     assert re.findall(r"═ Part (\d): (.*?) ═", text) == list(
         zip("1234567", deck.parts, strict=True)

@@ -13,8 +13,8 @@ from masterless.cli.commands.talk_export import ScreenshotCollector, page
 from talk.check import DeckReport, check_deck
 from talk.deck.model import Deck
 from talk.notebook import render_notebook
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.performance import RunningTalk
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.performance import RunningTalk
 from talk.transcript import TextPicture, transcript_lines
 from talk.written_steps import written_steps
 from tests.talk.deck.writing import fenced

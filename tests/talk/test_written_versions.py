@@ -22,10 +22,10 @@ from talk.deck.model import Say, is_in_main_sequence
 from talk.notebook import render_notebook
 from talk.picture_check import capture_slide_scene
 from talk.results import result_caption, written_results
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.beam.cluster import BeamCluster
-from talk.stage.painting import paint_slide
-from talk.stage.performance import RunningTalk
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.beam.cluster import BeamCluster
+from talk.slideshow.painting import paint_slide
+from talk.slideshow.performance import RunningTalk
 from tests.talk.small_decks import read
 from tests.talk.speaker_clock import play_as_speaker
 
@@ -62,7 +62,7 @@ def given_talk() -> tuple[DeckReport, dict[int, str]]:
 
     recording, deck = BUNDLED_DECK.with_suffix(".rec"), bundled_outline().deck
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("talk.stage.backends.recorded.TICK_S", 0)
+        patch.setattr("talk.slideshow.backends.recorded.TICK_S", 0)
         return asyncio.run(play_as_speaker(recording, deck, on_step=look)), screens
 
 
@@ -172,5 +172,5 @@ async def test_busy_machine_adds_nothing_to_a_recorded_delay(monkeypatch) -> Non
         assert cluster.status.kill.known
         return cluster.status.kill.after_s
 
-    monkeypatch.setattr("talk.stage.beam.cluster.time_ns", count(10**15, 12_000_000).__next__)
+    monkeypatch.setattr("talk.slideshow.beam.cluster.time_ns", count(10**15, 12_000_000).__next__)
     assert await replay_kill(real_time=True) == await replay_kill(real_time=False)

@@ -54,7 +54,7 @@ async def _play_overlay_animation(args: argparse.Namespace) -> ExitStatus:
         film = await simulate_overlay_broadcasts(args.seed)
     except AnimationError as error:
         raise CommandError(str(error), EXIT_FAILURE) from error
-    from talk.stage.broadcast_player import BroadcastPlayerApp
+    from talk.slideshow.broadcast_player import BroadcastPlayerApp
     from tui.fullscreen.runner import run_full_screen
 
     appearance = initial_appearance(appearance_from_args(args), os.environ)

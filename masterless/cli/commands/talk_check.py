@@ -16,7 +16,7 @@ from masterless.cli.output import print_result
 if TYPE_CHECKING:
     from talk.check import DeckReport, SlideReport
     from talk.deck.model import Deck
-    from talk.stage.performance import TalkListener
+    from talk.slideshow.performance import TalkListener
 
 
 _OMITTED_FROM_NOTES = (
@@ -44,9 +44,9 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> tuple[DeckRep
     from talk.check import check_deck, experiments_with_claims
     from talk.deck.titles import deck_title
     from talk.pacing import RECORDING_MARGIN_US, Pace
-    from talk.stage.backends.live import LiveBackend
-    from talk.stage.backends.pair_worker import ExperimentWorkers
-    from talk.stage.backends.simulated import SimulatedBackend
+    from talk.slideshow.backends.live import LiveBackend
+    from talk.slideshow.backends.pair_worker import ExperimentWorkers
+    from talk.slideshow.backends.simulated import SimulatedBackend
 
     _refuse_misspelled_claims(deck)
     only = None if args.slide is None else first_slide_index(deck, args)

@@ -21,7 +21,7 @@ def load_deck(path: Path) -> Deck:
     from masterless.cli.commands.talk_files import EXIT_INVALID_DECK
     from talk.deck.model import DeckError
     from talk.deck.parser import find_deck_errors, open_deck
-    from talk.stage.measures import MEASURES
+    from talk.slideshow.measures import MEASURES
 
     pairs = frozenset(PAIRS)
     try:

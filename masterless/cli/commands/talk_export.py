@@ -45,9 +45,9 @@ from talk.pictures.overlay import DRAWN_US, PAUSE_US, playback_length_us
 from talk.pictures.slide import shows_claim_values
 from talk.report import summary_line
 from talk.results import WrittenResult, result_caption, written_results
-from talk.stage.claims import PREDICTED, status_symbol
-from talk.stage.painting import SlideScene, paint_slide
-from talk.stage.performance import RunningTalk
+from talk.slideshow.claims import PREDICTED, status_symbol
+from talk.slideshow.painting import SlideScene, paint_slide
+from talk.slideshow.performance import RunningTalk
 from talk.written_steps import WrittenStep, written_steps
 from tui.dashboard.saving import DEFAULT_PERMISSIONS, export_permissions
 from tui.draw.frame import Frame

@@ -33,10 +33,10 @@ if TYPE_CHECKING:
     from talk.deck.lint import LintWarning
     from talk.deck.model import Deck
     from talk.rehearsal import RehearsalRecorder
-    from talk.stage.app import StageApp
-    from talk.stage.backends.recorded import RecordedBackend
-    from talk.stage.performance import RunningTalk
-    from talk.stage.reload import DeckReloader
+    from talk.slideshow.app import SlideshowApp
+    from talk.slideshow.backends.recorded import RecordedBackend
+    from talk.slideshow.performance import RunningTalk
+    from talk.slideshow.reload import DeckReloader
 
 EXPORT_SUFFIXES: Final = (".html", ".htm", ".livemd", "")
 """File extensions that `--export` accepts. A path without an extension gets an HTML page."""
@@ -48,7 +48,7 @@ def check_output_paths(args: argparse.Namespace, deck: Deck) -> None:
     Raise `CommandError` if a path isn't writable, or if writing to it would overwrite an input file,
     another output file or a file of another kind.
     """
-    from talk.stage.backends.rehearsal_format import experiment_results_path
+    from talk.slideshow.backends.rehearsal_format import experiment_results_path
 
     outputs: dict[str, Path | None] = {
         "--junit": args.junit,
@@ -149,7 +149,7 @@ def print_deck_syntax_reference() -> ExitStatus:
     """Print the keyword reference of the deck format, and return the exit status."""
     from cluster.experiments.pairs.model import PAIRS
     from talk.deck.vocabulary import keyword_reference_lines
-    from talk.stage.measures import MEASURES
+    from talk.slideshow.measures import MEASURES
 
     return print_result(
         keyword_reference_lines(MEASURES, {name: pair.do for name, pair in PAIRS.items()})
@@ -171,7 +171,7 @@ def lint_warnings(deck: Deck) -> list[LintWarning]:
     """Return all lint warnings for a valid deck, sorted by file and line."""
     from talk.deck.lint import LintWarning, lint, presenterm_warnings
     from talk.deck.parser import read_deck_text
-    from talk.stage.painting import overflow_warnings
+    from talk.slideshow.painting import overflow_warnings
 
     files = list(dict.fromkeys([deck.path, *(slide.path for slide in deck.slides)]))
     warnings = [*lint(deck), *overflow_warnings(deck)]
@@ -196,8 +196,8 @@ def lint_deck_file(path: Path) -> ExitStatus:
     from talk.deck.lint import missing_separator_note, speaking_time_summary
     from talk.deck.misspellings import find_misspellings
     from talk.deck.parser import find_deck_errors, open_deck
-    from talk.stage.backends.recording_gaps import gap_notes
-    from talk.stage.measures import MEASURES
+    from talk.slideshow.backends.recording_gaps import gap_notes
+    from talk.slideshow.measures import MEASURES
 
     known, pairs = MEASURES, frozenset(PAIRS)
     errors = find_deck_errors(str(path), measures=known, experiment_names=pairs)
@@ -211,13 +211,13 @@ def lint_deck_file(path: Path) -> ExitStatus:
     return EXIT_FAILURE if warnings else EXIT_OK
 
 
-def reload_deck_on_save(app: StageApp, *, speaker: str = "", event: str = "") -> DeckReloader:
+def reload_deck_on_save(app: SlideshowApp, *, speaker: str = "", event: str = "") -> DeckReloader:
     """Make the stage reload its deck whenever one of the deck's files is saved."""
     from cluster.experiments.pairs.model import PAIRS
     from talk.deck.parser import open_deck
     from talk.deck.titles import with_speaker
-    from talk.stage.measures import MEASURES
-    from talk.stage.reload import DeckReloader
+    from talk.slideshow.measures import MEASURES
+    from talk.slideshow.reload import DeckReloader
 
     performance, path = app.performance, app.performance.deck.path
 
@@ -254,8 +254,8 @@ def fallback_recording_path(deck: Deck) -> Path:
 
 def open_recorded_backend(deck: Deck, path: Path, *, real_time: bool) -> RecordedBackend:
     """Open the recording that was given with `--from`. Raise `CommandError` if it's unusable."""
-    from talk.stage.backends.backend import TalkBackendError
-    from talk.stage.backends.recorded import open_recording
+    from talk.slideshow.backends.backend import TalkBackendError
+    from talk.slideshow.backends.recorded import open_recording
 
     try:
         backend = open_recording(path, deck, real_time=real_time)
@@ -271,8 +271,8 @@ def attach_fallback_recording(deck: Deck, performance: RunningTalk) -> None:
     The presenter can switch to this recording if the live demo fails. If the recording can't be
     loaded, the error is displayed as a notice.
     """
-    from talk.stage.backends.backend import TalkBackendError
-    from talk.stage.backends.recorded import open_recording
+    from talk.slideshow.backends.backend import TalkBackendError
+    from talk.slideshow.backends.recorded import open_recording
 
     path = Path(deck.path).parent / deck.fallback if deck.fallback else None
     if path is None or not path.exists():
@@ -286,7 +286,7 @@ def attach_fallback_recording(deck: Deck, performance: RunningTalk) -> None:
 
 def show_recording_gaps(performance: RunningTalk) -> str:
     """Display and return a notice if a live talk's fallback recording lacks a demonstration."""
-    from talk.stage.backends.recording_gaps import gap_notice
+    from talk.slideshow.backends.recording_gaps import gap_notice
 
     notice = gap_notice(performance.deck) if performance.backend.makes else ""
     if notice:
@@ -296,9 +296,9 @@ def show_recording_gaps(performance: RunningTalk) -> str:
 
 def saved_experiment_results(deck: Deck) -> list[ExperimentRecord]:
     """Return the experiment results that were saved with the fallback recording, or an empty list."""
-    from talk.stage.backends.backend import TalkBackendError
-    from talk.stage.backends.recorded import load_experiment_results
-    from talk.stage.backends.rehearsal_format import experiment_results_path
+    from talk.slideshow.backends.backend import TalkBackendError
+    from talk.slideshow.backends.recorded import load_experiment_results
+    from talk.slideshow.backends.rehearsal_format import experiment_results_path
 
     if not deck.fallback:
         return []

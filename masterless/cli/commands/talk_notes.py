@@ -14,7 +14,7 @@ from masterless.cli.parser import run_async
 
 if TYPE_CHECKING:
     from talk.presenter.server import PresenterViewServer
-    from talk.stage.app import StageApp
+    from talk.slideshow.app import SlideshowApp
 
 
 LOOPBACK: Final = "127.0.0.1"
@@ -77,7 +77,7 @@ def open_presenter_view(args: argparse.Namespace) -> ExitStatus:
 
 
 async def serve_presenter_view(
-    app: StageApp, args: argparse.Namespace, token: str = ""
+    app: SlideshowApp, args: argparse.Namespace, token: str = ""
 ) -> PresenterViewServer | None:
     from talk.presenter.server import PresenterViewError, PresenterViewServer
     from talk.rehearsal import TimingError, load_timings

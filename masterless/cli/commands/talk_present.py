@@ -19,9 +19,9 @@ from masterless.cli.output import say, warn
 if TYPE_CHECKING:
     from talk.deck.model import Deck
     from talk.outline import TalkOutline
-    from talk.stage.backends.backend import TalkBackend
-    from talk.stage.backends.pair_worker import ExperimentWorkers
-    from talk.stage.beam.processes import BeamAdapterLoader
+    from talk.slideshow.backends.backend import TalkBackend
+    from talk.slideshow.backends.pair_worker import ExperimentWorkers
+    from talk.slideshow.beam.processes import BeamAdapterLoader
     from tui.draw.themes import AppearanceOptions
 
 SIZE: Final = (120, 36)
@@ -38,9 +38,9 @@ NO_TERMINAL_MESSAGE: Final = (
 async def present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
     from masterless.cli.commands import talk_files as cli_files
     from talk.presenter.bookmark import Bookmark
-    from talk.stage.app import StageApp, StageOptions
-    from talk.stage.backends.recording_gaps import gap_notes
-    from talk.stage.performance import RunningTalk
+    from talk.slideshow.app import SlideshowApp, SlideshowOptions
+    from talk.slideshow.backends.recording_gaps import gap_notes
+    from talk.slideshow.performance import RunningTalk
     from tui.dashboard.heap import configure_gc
     from tui.fullscreen.runner import run_full_screen
     from tui.terminal import is_ansi_terminal
@@ -60,7 +60,7 @@ async def present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
     if gap_notice or args.shipped:
         warn("\n".join(gap_notes(deck)))
     bookmark = Bookmark(deck, has_explicit_start=args.slide is not None or args.stage is not None)
-    options = StageOptions(
+    options = SlideshowOptions(
         appearance=appearance_from_args(args),
         start=start,
         seed=args.seed,
@@ -68,7 +68,7 @@ async def present_deck(deck: Deck, args: argparse.Namespace) -> ExitStatus:
         key_hint=gap_notice or TITLE_KEY_HINT,  # A hint outlasts the start of a cluster.
         is_rehearsal=args.rehearse is not None,
     )
-    app = StageApp(performance, options)
+    app = SlideshowApp(performance, options)
     notes = await serve_presenter_view(app, args, bookmark.token)
     bookmark.token = notes.token if notes is not None else ""
     app.on_tick.append(lambda: bookmark.update(app))
@@ -107,8 +107,8 @@ async def present_part(
     the exit status if Ctrl-C, a signal or a closed terminal ends it.
     """
     from masterless.cli.commands import talk_files as cli_files
-    from talk.stage.app import StageApp, StageOptions
-    from talk.stage.performance import RunningTalk
+    from talk.slideshow.app import SlideshowApp, SlideshowOptions
+    from talk.slideshow.performance import RunningTalk
     from tui.fullscreen.runner import run_full_screen
 
     deck = outline.deck
@@ -117,7 +117,9 @@ async def present_part(
     cli_files.attach_fallback_recording(deck, performance)
     key_hint = cli_files.show_recording_gaps(performance) or DEMO_KEY_HINT
     start = outline.part.first_slide_index
-    app = StageApp(performance, StageOptions(appearance, start, DEFAULT_SEED, key_hint=key_hint))
+    app = SlideshowApp(
+        performance, SlideshowOptions(appearance, start, DEFAULT_SEED, key_hint=key_hint)
+    )
     try:
         status = await run_full_screen(app)
     finally:
@@ -152,7 +154,7 @@ async def wait_for_enter() -> None:
 
 def _stage_backend(deck: Deck, args: argparse.Namespace) -> TalkBackend:
     from masterless.cli.commands import talk_files as cli_files
-    from talk.stage.backends.simulated import RealTimeSimBackend, SimulatedBackend
+    from talk.slideshow.backends.simulated import RealTimeSimBackend, SimulatedBackend
 
     if args.recorded is not None:
         return cli_files.open_recorded_backend(deck, args.recorded, real_time=True)
@@ -165,14 +167,14 @@ def _stage_backend(deck: Deck, args: argparse.Namespace) -> TalkBackend:
 def _live_backend(seed: int, workers: ExperimentWorkers) -> TalkBackend:
     """Return real nodes that `inspect` and `status` find without an address."""
     from cluster.observe.sources.own_clusters import ClusterListing
-    from talk.stage.backends.live import LiveBackend
+    from talk.slideshow.backends.live import LiveBackend
 
     return LiveBackend(seed, workers, ClusterListing("talk"))
 
 
 def _workers_with_saved_results(deck: Deck, seed: int) -> ExperimentWorkers:
     from masterless.cli.commands import talk_files as cli_files
-    from talk.stage.backends.pair_worker import ExperimentWorkers
+    from talk.slideshow.backends.pair_worker import ExperimentWorkers
 
     workers = ExperimentWorkers(seed)
     workers.preload_results(cli_files.saved_experiment_results(deck))

@@ -12,7 +12,7 @@ from masterless.cli.output import say
 
 if TYPE_CHECKING:
     from talk.presenter.audience_page import AudiencePage
-    from talk.stage.app import StageApp
+    from talk.slideshow.app import SlideshowApp
 
 
 def add_serve_options(parser: argparse.ArgumentParser) -> None:
@@ -27,7 +27,7 @@ def add_serve_options(parser: argparse.ArgumentParser) -> None:
     )
 
 
-async def serve_audience_page(app: StageApp, args: argparse.Namespace) -> AudiencePage | None:
+async def serve_audience_page(app: SlideshowApp, args: argparse.Namespace) -> AudiencePage | None:
     from talk.presenter.audience_page import AudiencePage
     from tui.web.options import ServeError
 

@@ -19,7 +19,7 @@ from tui.draw.themes import AppearanceOptions
 if TYPE_CHECKING:
     from talk.learn.lesson import Lesson
     from talk.learn.menu import LessonMenu
-    from talk.stage.beam.processes import BeamAdapterLoader
+    from talk.slideshow.beam.processes import BeamAdapterLoader
 
 
 class TalkAndTutorial:

@@ -1,7 +1,7 @@
 """Parser for conditions: `MEASURE [ARG ...] (> | >= | < | <= | =) BOUND [UNIT]`.
 
 The parser needs only a measure's name, argument names and unit, so it doesn't import
-`talk.stage.measures`.
+`talk.slideshow.measures`.
 """
 
 from __future__ import annotations

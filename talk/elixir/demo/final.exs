@@ -1,5 +1,5 @@
 # Controls the five real nodes on which the talk breaks its final design, `Quiz.MergingRoom`.
-# `talk.stage.beam.processes` starts the nodes, and runs this script on a hidden node.
+# `talk.slideshow.beam.processes` starts the nodes, and runs this script on a hidden node.
 #
 #   final                     open twelve rooms, and let players answer through all nodes
 #   idle                      open twelve rooms that only a message from :pg can move: there are no
@@ -14,7 +14,7 @@
 #
 # A command is done when the cluster has settled. The script prints the events of `stage.exs`.
 # `sees` lists the peers in the :pg group, and `handed NODE ROOM` reports a finished handoff.
-# The launcher runs the players of `workload.exs` and their audit (`talk.stage.beam.players`).
+# The launcher runs the players of `workload.exs` and their audit (`talk.slideshow.beam.players`).
 defmodule Final do
   import Cluster, only: [say: 1, now: 0, ms: 1]
   alias Quiz.{MergingRoom, Rooms}

@@ -1,5 +1,5 @@
 # Controls three real nodes for the talk, and reads one command per line from standard input.
-# `talk.stage.beam.processes` starts the nodes, and runs this script on a hidden node.
+# `talk.slideshow.beam.processes` starts the nodes, and runs this script on a hidden node.
 #
 # Initially, the nodes aren't connected, and twelve rooms run on n2. room-11 has twenty answers in a
 # map, and room-12 has twenty answers in an ETS table with an heir.
@@ -15,7 +15,7 @@
 #   break NODE        break the link between n1 and NODE
 #   begin             restore the initial state
 #
-# The script prints one event per line, which `talk.stage.beam.reader` parses:
+# The script prints one event per line, which `talk.slideshow.beam.reader` parses:
 #
 #   up RELEASE ELIXIR TICK    the nodes are ready; TICK is net_ticktime in seconds
 #   launcher REQUEST          the launcher must inject a fault or replace the nodes, and then send

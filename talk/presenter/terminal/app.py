@@ -12,11 +12,11 @@ from textual import events
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 
-from talk.presenter.model import DeckOutline, PresenterSnapshot, StageMessage
+from talk.presenter.model import DeckOutline, PresenterSnapshot, SlideshowMessage
 from talk.presenter.terminal.connection import PresenterConnection
 from talk.presenter.terminal.layout import paint_presenter_view
 from talk.presenter.terminal.panels import TerminalState
-from talk.stage.commands import PresenterCommand
+from talk.slideshow.commands import PresenterCommand
 from tui.dashboard.frame_widget import FrameView
 from tui.draw.frame import Frame
 from tui.draw.themes import AppearanceOptions, initial_appearance
@@ -76,11 +76,11 @@ class PresenterApp(FullScreenApp):
         self.set_interval(CLOCK_S, self.repaint)
 
     async def _listen(self) -> None:
-        await self._connection.run(self._on_stage_message, self._on_disconnected)
+        await self._connection.run(self._on_slideshow_message, self._on_disconnected)
         self.exit_reason = self._connection.refused
         self.exit(1)
 
-    def _on_stage_message(self, message: StageMessage) -> None:
+    def _on_slideshow_message(self, message: SlideshowMessage) -> None:
         self._disconnect_reason = ""
         if isinstance(message, DeckOutline):
             self._programme = message

@@ -12,9 +12,9 @@ from aiohttp import ClientError, ClientSession, ClientWebSocketResponse, WSMsgTy
 from aiohttp.client_exceptions import ClientConnectorError, WSServerHandshakeError
 
 from cluster.util.undecodable import UNDECODABLE
-from talk.presenter.model import PresenterKeyPress, StageMessage
+from talk.presenter.model import PresenterKeyPress, SlideshowMessage
 from talk.presenter.server import PresenterViewError
-from talk.stage.commands import PresenterCommand
+from talk.slideshow.commands import PresenterCommand
 
 RETRY_S: Final = (0.5, 1.0, 2.0, 4.0)
 MESSAGE_BYTES_MAX: Final = 4 * 1_048_576
@@ -24,7 +24,7 @@ URL_REQUIRED: Final = (
     "specify the full URL of the presenter view as the stage printed it, such as "
     "http://127.0.0.1:7500/notes?token=..."
 )
-_decoder: Final = msgspec.json.Decoder(StageMessage)
+_decoder: Final = msgspec.json.Decoder(SlideshowMessage)
 
 
 TOKEN_REJECTED: Final = "the stage rejected the token; use the URL that it printed most recently"
@@ -44,7 +44,7 @@ class PresenterConnection:
         self._socket: ClientWebSocketResponse | None = None
 
     async def run(
-        self, on_message: Callable[[StageMessage], None], on_disconnect: Callable[[str], None]
+        self, on_message: Callable[[SlideshowMessage], None], on_disconnect: Callable[[str], None]
     ) -> None:
         """Receive messages until the stage rejects the connection or the task is cancelled.
 
@@ -96,7 +96,7 @@ class PresenterConnection:
 
 
 async def _listen(
-    socket: ClientWebSocketResponse, on_message: Callable[[StageMessage], None]
+    socket: ClientWebSocketResponse, on_message: Callable[[SlideshowMessage], None]
 ) -> None:
     async for message in socket:
         if message.type is not WSMsgType.TEXT:

@@ -22,7 +22,7 @@ from talk.presenter.model import (
     SlideOverviewEntry,
     TalkPace,
 )
-from talk.stage.claims import ASCII_MARKS, MARKS, ROLES
+from talk.slideshow.claims import ASCII_MARKS, MARKS, ROLES
 from tui.draw.frame import Frame, NextRow, StyledText
 from tui.draw.panel import fit
 from tui.draw.tiles import TextAndStyle

@@ -13,7 +13,7 @@ from cluster.observe.sources.own_clusters import ClusterListing, running_cluster
 from masterless.cli.default_address import _find_own_cluster
 from masterless.cli.errors import CommandError
 from talk.deck.model import ClusterSpec
-from talk.stage.backends.live import LiveBackend
+from talk.slideshow.backends.live import LiveBackend
 
 
 def test_talk_is_used_only_while_no_demo_has_a_cluster(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -20,8 +20,8 @@ from cluster.values.fault_actions import FaultRequest, parse_fault
 from masterless.api.recording import Recording
 from masterless.cli.commands.sim_recording import PlannedFault, record_simulation
 from talk.deck.model import Act, ClusterSpec
-from talk.stage.backends.backend import TalkBackendError
-from talk.stage.backends.simulated import SimulatedBackend
+from talk.slideshow.backends.backend import TalkBackendError
+from talk.slideshow.backends.simulated import SimulatedBackend
 from tui.dashboard.actions import FaultQueue
 
 pytestmark = pytest.mark.parametrize("verb", ["pause", "isolate"])

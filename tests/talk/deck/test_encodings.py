@@ -9,7 +9,7 @@ import pytest
 from cluster.experiments.pairs.model import PAIRS
 from talk.deck.model import Deck
 from talk.deck.parser import open_deck
-from talk.stage.measures import MEASURES
+from talk.slideshow.measures import MEASURES
 
 CLEAN = """\
 ---

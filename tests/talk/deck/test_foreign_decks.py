@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from talk.stage.painting import slide_as_text
+from talk.slideshow.painting import slide_as_text
 from tests.talk.small_decks import read
 
 MARP = "---\nmarp: true\ntitle: Quorums\n---\n\n# <!-- fit --> Quorums\n\n"

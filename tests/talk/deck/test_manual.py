@@ -15,9 +15,9 @@ from talk.deck.grammar.cue_block import CONTROL_STEPS
 from talk.deck.lint import lint, presenterm_warnings
 from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.vocabulary import LIVES, VERBS, keyword_reference_lines
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.measures import MEASURES
-from talk.stage.painting import overflow_warnings
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.measures import MEASURES
+from talk.slideshow.painting import overflow_warnings
 
 GUIDE = str(Path(__file__).parents[3] / "docs" / "reference" / "writing-decks.md")
 DECK_SECTIONS = read_deck_text(GUIDE).partition("## Write a lesson")[0]

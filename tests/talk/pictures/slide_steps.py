@@ -14,9 +14,9 @@ from talk.check import check_deck
 from talk.deck.model import Deck
 from talk.deck.parser import open_deck
 from talk.pacing import NO_PAUSES, Pace
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.measures import MEASURES
-from talk.stage.painting import SlideScene, paint_slide
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.measures import MEASURES
+from talk.slideshow.painting import SlideScene, paint_slide
 from tests.talk.small_decks import read
 from tui.draw.frame import style_by_id
 

@@ -13,7 +13,7 @@ from cluster.values.members import NodeId
 from masterless.cli.commands.talk_project import PROJECT
 from talk.deck.model import Diagram
 from talk.pacing import NO_PAUSES, Pace
-from talk.stage.painting import paint_slide
+from talk.slideshow.painting import paint_slide
 from tests.talk.pictures.slide_steps import body_text, run_changed_slide, steps_of, text_on_fill
 from tests.talk.pictures.wheel_labels import wheel_labels
 from tests.tui.picture import assert_known_roles

@@ -11,7 +11,7 @@ from cluster.config import SECOND
 from talk.deck.model import DeckError
 from talk.pacing import Pace
 from talk.picture_check import describe_missing_picture
-from talk.stage.painting import paint_slide
+from talk.slideshow.painting import paint_slide
 from tests.talk.deck.writing import fenced, read
 from tests.talk.pictures.slide_steps import body_text, run_changed_slide, steps_of
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from talk.deck.model import is_in_main_sequence, slide_actions
 from talk.pictures.schematics.final_design import SMALL_SIDE
-from talk.stage.painting import SlideScene, paint_slide
+from talk.slideshow.painting import SlideScene, paint_slide
 from tests.talk.pictures.slide_steps import body_text, deck_at, run_changed_slide, steps_of
 
 LOST, REFUSED, KEPT = "Two masters", "In a netsplit, the minority", "Without a master"

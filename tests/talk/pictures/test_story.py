@@ -13,8 +13,8 @@ from talk.check import check_deck
 from talk.pacing import Pace
 from talk.picture_check import capture_slide_scene, describe_missing_picture
 from talk.pictures.story.steps import catch_up_steps
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.painting import SlideScene, paint_slide
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.painting import SlideScene, paint_slide
 from tests.talk.deck.writing import fenced, read
 from tests.talk.pictures.slide_steps import SEED, body_text, steps_of, text_on_fill
 from tests.tui.picture import assert_known_roles

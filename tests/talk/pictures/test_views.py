@@ -12,10 +12,10 @@ from cluster.observe.stories.trace_index import TraceIndex
 from cluster.observe.view.trace import Trace
 from talk.deck.model import Diagram, Slide
 from talk.pictures.views.owners import paint_owners
-from talk.stage.beam.cluster import BeamRecording, TimedLine
-from talk.stage.claims import format_measurement
-from talk.stage.examples import SequenceExamples
-from talk.stage.painting import SlideScene, paint_slide
+from talk.slideshow.beam.cluster import BeamRecording, TimedLine
+from talk.slideshow.claims import format_measurement
+from talk.slideshow.examples import SequenceExamples
+from talk.slideshow.painting import SlideScene, paint_slide
 from tests.talk.pictures.slide_steps import RECOVERY, WRITE, body_text, steps_of
 from tests.talk.pictures.wheel_labels import wheel_labels
 from tests.tui.narrator import names, table

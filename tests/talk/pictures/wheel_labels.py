@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from math import atan2, hypot, tau
 
-from talk.stage.painting import SlideScene, paint_slide
+from talk.slideshow.painting import SlideScene, paint_slide
 
 
 def wheel_labels(step: SlideScene, count: int, size: tuple[int, int]) -> list[list[str]]:

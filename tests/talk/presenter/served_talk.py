@@ -16,9 +16,9 @@ from talk.presenter.server import PresenterViewServer
 from talk.presenter.state import build_presenter_snapshot
 from talk.presenter.timing import build_deck_outline
 from talk.rehearsal import UNKNOWN, TalkTimings
-from talk.stage.backends.simulated import RealTimeSimBackend, SimulatedBackend
-from talk.stage.measures import MEASURES
-from talk.stage.performance import RunningTalk
+from talk.slideshow.backends.simulated import RealTimeSimBackend, SimulatedBackend
+from talk.slideshow.measures import MEASURES
+from talk.slideshow.performance import RunningTalk
 
 TICK_US = 50 * MS
 TEXT = """\

@@ -142,7 +142,7 @@ async def test_page_reports_a_lost_connection_and_keeps_its_content(tmp_path: Pa
 async def test_recording_warning_is_plain_text_above_the_notes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    warning = "talk.stage.performance.RunningTalk.recording_warning"
+    warning = "talk.slideshow.performance.RunningTalk.recording_warning"
     box = "document.getElementById('{}').getBoundingClientRect()".format
     async with served() as (notes, _), chromium(tmp_path) as browser:
         monkeypatch.setattr(warning, "<b>no nodes</b>")

@@ -16,10 +16,10 @@ from masterless import load_beam_adapter
 from talk.presenter.terminal.layout import paint_presenter_view
 from talk.presenter.terminal.panels import TerminalState
 from talk.rehearsal import RehearsalRecorder
-from talk.stage.backends.recorded import open_recording
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.beam.cluster import BeamCluster
-from talk.stage.navigation import Navigator
+from talk.slideshow.backends.recorded import open_recording
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.beam.cluster import BeamCluster
+from talk.slideshow.navigation import Navigator
 from tests.talk.deck.writing import fenced
 from tests.talk.presenter.served_talk import PresentedTalk, presented, small
 from tests.talk.small_decks import checked, read
@@ -59,10 +59,12 @@ def start(monkeypatch: pytest.MonkeyPatch) -> AsyncMock:
     """Make every start of real BEAM nodes fail."""
     error = StartError("n2 failed.", f"\x1b[31m\n{REASON}" + " trace" * 500, kind="not-started")
     failing = AsyncMock(side_effect=error)
-    monkeypatch.setattr("talk.stage.beam.processes.BeamLab.start", failing)
-    monkeypatch.setattr("talk.stage.beam.cluster.is_elixir_installed", lambda: True)
-    monkeypatch.setattr("talk.stage.beam.cluster.NOTICED_US", 0)
-    monkeypatch.setattr("talk.stage.beam.cluster.BeamCluster._wait_recorded_duration", AsyncMock())
+    monkeypatch.setattr("talk.slideshow.beam.processes.BeamLab.start", failing)
+    monkeypatch.setattr("talk.slideshow.beam.cluster.is_elixir_installed", lambda: True)
+    monkeypatch.setattr("talk.slideshow.beam.cluster.NOTICED_US", 0)
+    monkeypatch.setattr(
+        "talk.slideshow.beam.cluster.BeamCluster._wait_recorded_duration", AsyncMock()
+    )
     return failing
 
 
@@ -93,7 +95,7 @@ async def test_failed_start_is_reported_until_a_restart_brings_real_nodes(
         assert REASON in failed.recording_warning
         assert failed.recording_warning.isprintable()
 
-        monkeypatch.setattr("talk.stage.beam.cluster.BeamNodes", WorkingNodes)
+        monkeypatch.setattr("talk.slideshow.beam.cluster.BeamNodes", WorkingNodes)
         await talk.press("again")
         await run_until(talk, lambda: cluster.live and cluster.status.release)
         assert (cluster.status.recorded, cluster.status.error) == ("", "")
@@ -123,7 +125,7 @@ async def test_warning_belongs_to_the_displayed_slide() -> None:
 async def test_missing_elixir_is_reported_and_never_started(
     start: AsyncMock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("talk.stage.beam.cluster.is_elixir_installed", lambda: False)
+    monkeypatch.setattr("talk.slideshow.beam.cluster.is_elixir_installed", lambda: False)
     async with replayed() as talk:
         await talk.press("again")
         assert talk.moment().recording_warning

@@ -18,9 +18,9 @@ from talk.presenter.server import (
     PresenterViewServer,
     generate_token,
 )
-from talk.stage.app import StageApp, StageOptions
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.performance import NO_RECORDING, RunningTalk
+from talk.slideshow.app import SlideshowApp, SlideshowOptions
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.performance import NO_RECORDING, RunningTalk
 from tests.talk.presenter.served_talk import Hand, served, small
 
 WITHIN_S = 20.0
@@ -231,7 +231,7 @@ async def test_port_in_use_raises_a_notes_error() -> None:
 @pytest.mark.slow
 async def test_stage_executes_the_commands_of_a_view() -> None:
     performance = RunningTalk(small(), SimulatedBackend(7))
-    app = StageApp(performance, StageOptions(), {"TERM": "xterm-256color"})
+    app = SlideshowApp(performance, SlideshowOptions(), {"TERM": "xterm-256color"})
     async with app.run_test(size=(80, 24)) as pilot:
         app.press("next")
         assert performance.director.place == 1

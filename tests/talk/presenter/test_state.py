@@ -13,7 +13,7 @@ from cluster.config import SECOND
 from talk.deck.model import Deck, Slide
 from talk.deck.parser import read_deck
 from talk.presenter.cue_text import slide_text_lines
-from talk.presenter.model import StageMessage, decode_key_press
+from talk.presenter.model import SlideshowMessage, decode_key_press
 from talk.presenter.timing import build_deck_outline
 from talk.rehearsal import UNKNOWN, RehearsalTiming, TalkTimings
 from tests.talk.presenter.served_talk import presented, small
@@ -229,9 +229,9 @@ async def test_state_round_trips_through_json() -> None:
         for _ in range(3):
             await talk.press("next")
             moment = talk.moment()
-            assert msgspec.json.decode(msgspec.json.encode(moment), type=StageMessage) == moment
+            assert msgspec.json.decode(msgspec.json.encode(moment), type=SlideshowMessage) == moment
         assert (
-            msgspec.json.decode(msgspec.json.encode(talk.programme), type=StageMessage)
+            msgspec.json.decode(msgspec.json.encode(talk.programme), type=SlideshowMessage)
             == talk.programme
         )
 

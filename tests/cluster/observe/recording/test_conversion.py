@@ -34,7 +34,7 @@ from cluster.values.key_names import is_about_key, key_label, reported_name
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.observer.findings import Finding
 from cluster.values.snapshot import EngineInfo, RecentOperations
-from talk.stage.backends.recorded import load_experiment_results
+from talk.slideshow.backends.recorded import load_experiment_results
 from tests.compat.support import HERE as SAMPLES
 from tests.support.world import World
 

@@ -12,8 +12,8 @@ import pytest
 
 import masterless
 from talk.deck.model import Act, ClusterSpec, Hold
-from talk.stage.backends.backend import TalkBackendError
-from talk.stage.backends.simulated import SimulatedBackend
+from talk.slideshow.backends.backend import TalkBackendError
+from talk.slideshow.backends.simulated import SimulatedBackend
 from tests.talk.deck.writing import fenced, mistake, read
 
 MANUAL = Path(__file__).parents[4] / "docs/reference/writing-decks.md"

@@ -22,7 +22,7 @@ def test_command_passes_the_erlang_adapter_to_the_slides(
         return launcher.teaching.run_talk(launcher.appearance)
 
     controller = Mock(side_effect=KeyboardInterrupt)  # Exit before any node starts.
-    monkeypatch.setattr("talk.stage.performance.BeamSlideController", controller)
+    monkeypatch.setattr("talk.slideshow.performance.BeamSlideController", controller)
     monkeypatch.setattr(DemoLauncher, "run", open_talk)
     monkeypatch.setattr("tui.terminal.is_ansi_terminal", lambda: True)
     monkeypatch.setattr("masterless.cli.commands.learn.is_ansi_terminal", lambda: True)

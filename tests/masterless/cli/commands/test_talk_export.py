@@ -16,8 +16,8 @@ from masterless.cli.commands.talk_export import FRAMES, Screenshot, ScreenshotCo
 from talk.check import DeckReport, check_deck
 from talk.pictures.slide import MODEL_LABEL
 from talk.report import summary_line
-from talk.stage.backends.simulated import SimulatedBackend
-from talk.stage.claims import format_condition
+from talk.slideshow.backends.simulated import SimulatedBackend
+from talk.slideshow.claims import format_condition
 from tests.support.chromium import NEEDS_CHROMIUM, chromium
 from tests.talk.small_decks import GOOD, read
 from tui.draw.frame import Frame

@@ -1,0 +1,1 @@
+"""The layout of a slide on the stage. `talk.slideshow.painting` is the entry point."""
