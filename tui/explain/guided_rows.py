@@ -17,7 +17,7 @@ from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId
 from tui.explain.meaning import MarkKind, Meaning
 from tui.explain.stage_pictures.key_repairs import loss_meaning
-from tui.explain.stage_pictures.model import Stage, stage_of
+from tui.explain.stage_pictures.model import StageContext, stage_of
 from tui.explain.write_steps import Remark, Step, is_counted_copy, steps_of, with_merged_copies
 from tui.guided import ShownRead
 
@@ -114,7 +114,7 @@ def lost_hint_rows(view: ClusterView, now: int) -> tuple[Step, ...]:
     return ()
 
 
-def _history_of_lost_hint(stage: Stage) -> tuple[Step, ...]:
+def _history_of_lost_hint(stage: StageContext) -> tuple[Step, ...]:
     hint = stage.lost_hint
     assert hint is not None
     down = Remark(hint.target, ("is down",), "bad", True, Meaning("stopped", (hint.target,)))

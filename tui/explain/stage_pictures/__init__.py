@@ -10,7 +10,7 @@ a mark:
 
 1. If no `Report` has the data, add a `ReportKind` in `cluster/observe/view/episodes/model.py`, and
    derive the report from a fact in `cluster/observe/fold/episodes/reports.py`.
-2. Find the stage's function in `_PICTURES`. Read the reports with `Stage.reports`, which omits those
+2. Find the stage's function in `_PICTURES`. Read the reports with `StageContext.reports`, which omits those
    that follow the stage's end.
 3. Build the mark with `arrows`, `marks` or `note` from `parts`, and list its labels from longest to
    shortest. A label can name only the nodes, numbers and values of its meaning. The Recovery tab
@@ -39,9 +39,9 @@ from cluster.observe.view.episodes.model import END, Episode, EpisodeId, episode
 from cluster.observe.view.model import ClusterView
 from cluster.util.memo import IdentityCache
 from tui.explain.stage_pictures import anti_entropy, detection, hints, masters, partitions, rejoin
-from tui.explain.stage_pictures.model import Stage, StagePicture
+from tui.explain.stage_pictures.model import StageContext, StagePicture
 
-_PICTURES: Final[dict[StageName, Callable[[Stage], StagePicture]]] = {
+_PICTURES: Final[dict[StageName, Callable[[StageContext], StagePicture]]] = {
     "silent": detection.silent,
     "suspected": detection.suspect,
     "dead": detection.dead,
@@ -68,7 +68,7 @@ def stage_picture(
     snapshot = episode.snapshots.get(record.name) if record.ended else None
 
     def derive() -> StagePicture:
-        stage = Stage(view, episode, incident, record, key, architecture_of(view))
+        stage = StageContext(view, episode, incident, record, key, architecture_of(view))
         return _PICTURES[record.name](stage)._replace(snapshot=snapshot)
 
     if snapshot is not None and record.name in _DETECTION:
@@ -87,7 +87,7 @@ def join_or_drain_picture(view: ClusterView, episode_id: EpisodeId, key: str) ->
 
     def derive() -> StagePicture:
         record = IncidentStage("rebuilt", episode_id.began, episode.ended)
-        stage = Stage(view, episode, None, record, key, architecture_of(view))
+        stage = StageContext(view, episode, None, record, key, architecture_of(view))
         draw = partitions.join if episode_id.kind == "join" else partitions.drain
         return draw(stage)._replace(snapshot=episode.snapshots.get(END))
 

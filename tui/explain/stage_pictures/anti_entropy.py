@@ -19,7 +19,7 @@ from tui.explain.stage_pictures.key_repairs import (
     loss_meaning,
     repair_row,
 )
-from tui.explain.stage_pictures.model import Stage, StagePicture
+from tui.explain.stage_pictures.model import StageContext, StagePicture
 from tui.explain.stage_pictures.parts import (
     DATA,
     ROWS_MAX,
@@ -38,7 +38,7 @@ from tui.explain.stage_pictures.parts import (
 from tui.explain.write_steps import Remark, Step
 
 
-def anti_entropy(stage: Stage) -> StagePicture:
+def anti_entropy(stage: StageContext) -> StagePicture:
     """Draw the comparisons of hash trees, and the number of keys that each of them repaired."""
     repairs, followed = stage.reports("repaired"), key_repairs(stage)
     pairs = {(each.node, each.peer): each for each in (*repairs, *stage.reports("compared"))}
@@ -60,11 +60,11 @@ def anti_entropy(stage: Stage) -> StagePicture:
     return picture([*changes, *steps, *result], [*changes, *result], text)
 
 
-def _has_every_repair(stage: Stage) -> bool:
+def _has_every_repair(stage: StageContext) -> bool:
     return stage.was_streamed(stage.record.began)
 
 
-def _without_comparison(stage: Stage) -> StagePicture:
+def _without_comparison(stage: StageContext) -> StagePicture:
     if not stage.is_running:
         return unobserved("comparison", "a comparison")
     steps = [no_report("comparison", "waiting for the first comparison", "waiting")]
@@ -73,7 +73,9 @@ def _without_comparison(stage: Stage) -> StagePicture:
     return picture(steps, steps, text.without_report("comparison"))
 
 
-def _followed_repair(stage: Stage, repair: KeyRepair, result: Sequence[Step]) -> StagePicture:
+def _followed_repair(
+    stage: StageContext, repair: KeyRepair, result: Sequence[Step]
+) -> StagePicture:
     """Draw how a node found the outdated copy of the followed key, and repaired it."""
     steps = [*_discovery_rows(stage, repair), repair_row(repair)]
     text = repair_caption(stage, repair)
@@ -82,7 +84,7 @@ def _followed_repair(stage: Stage, repair: KeyRepair, result: Sequence[Step]) ->
     return picture([*steps, *result], [*steps, *result], text)
 
 
-def _discovery_rows(stage: Stage, repair: KeyRepair) -> list[Step]:
+def _discovery_rows(stage: StageContext, repair: KeyRepair) -> list[Step]:
     """Return the messages without which the protocol can't have sent a repair of this kind."""
     forth, back = (repair.source, repair.target), (repair.target, repair.source)
     if repair.kind == "anti-entropy":
@@ -101,7 +103,7 @@ def _discovery_rows(stage: Stage, repair: KeyRepair) -> list[Step]:
     return [arrows(read, [forth], labels, DATA, repair.at), reply]
 
 
-def repair_caption(stage: Stage, repair: KeyRepair | None) -> Caption:
+def repair_caption(stage: StageContext, repair: KeyRepair | None) -> Caption:
     """Say why a node lacked the followed key's value, and which mechanism brought it. While a lost
     hint still awaits its repair, the second sentence is empty, so that the first one can stay.
     """
@@ -140,7 +142,7 @@ def _comparison_row(comparison: Report, repairs: Sequence[Report]) -> Step:
     return row
 
 
-def _result_row(stage: Stage, repaired: Meaning, latest_at: int) -> Step:
+def _result_row(stage: StageContext, repaired: Meaning, latest_at: int) -> Step:
     keys = counted(repaired.count, "key") if repaired.count else "no key"
     # An episode keeps only some pairs of a large cluster, so their nodes can't be counted.
     nodes = who(repaired.nodes) if len(repaired.nodes) <= 3 else "the replicas"
@@ -159,7 +161,9 @@ def _result_row(stage: Stage, repaired: Meaning, latest_at: int) -> Step:
     return note(repaired, *variants, f"✓ {keys} repaired", role="good", at=stage.record.ended)
 
 
-def _comparison_caption(stage: Stage, repaired: int, arrivals: Sequence[KeyArrival]) -> Caption:
+def _comparison_caption(
+    stage: StageContext, repaired: int, arrivals: Sequence[KeyArrival]
+) -> Caption:
     first = short = "The replicas compared their data."
     if repaired:
         keys = counted(repaired, "key")

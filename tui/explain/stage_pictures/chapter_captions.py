@@ -32,7 +32,7 @@ from tui.explain.stage_pictures import join_or_drain_picture, stage_picture
 from tui.explain.stage_pictures.anti_entropy import repair_caption
 from tui.explain.stage_pictures.hints import follows_mergeable_value, lacked_followed_key
 from tui.explain.stage_pictures.key_repairs import MECHANISMS, key_name, repair_after_return
-from tui.explain.stage_pictures.model import Stage, stage_of
+from tui.explain.stage_pictures.model import StageContext, stage_of
 from tui.explain.stage_pictures.partitions import is_leave
 from tui.explain.stage_pictures.parts import arrival_meaning, values_text
 from tui.explain.stage_pictures.rejoin import return_clause
@@ -137,7 +137,7 @@ def _return(view: ClusterView, incident: IncidentAccount) -> Caption:
     return text._replace(tone="bad") if is_loss else text
 
 
-def _with_result_first(stage: Stage, text: Caption) -> Caption:
+def _with_result_first(stage: StageContext, text: Caption) -> Caption:
     """Replace the first sentence of a return by what has happened to the followed key. That sentence
     is empty while the repair is expected, because another one would be gone before it is read.
     """

@@ -10,7 +10,7 @@ from cluster.observe.view.episodes.model import Report
 from cluster.util.grammar import counted, singular_or_plural
 from tui.explain.caption.moment import Caption, caption
 from tui.explain.meaning import Meaning
-from tui.explain.stage_pictures.model import Stage, StagePicture
+from tui.explain.stage_pictures.model import StageContext, StagePicture
 from tui.explain.stage_pictures.parts import (
     GOSSIP,
     arrows,
@@ -29,7 +29,7 @@ from tui.explain.stage_pictures.parts import (
 from tui.explain.write_steps import Link, Remark, Step
 
 
-def silent(stage: Stage) -> StagePicture:
+def silent(stage: StageContext) -> StagePicture:
     """Draw the first missed probe with its indirect probes, and count the other nodes' misses."""
     misses = stage.reports("missed probe")
     if not misses:
@@ -100,7 +100,7 @@ def _unanswered_ping(report: Report) -> Step:
     return Step((link,), labels, GOSSIP, at=report.at, meaning=meaning)
 
 
-def _silent_without_probe(stage: Stage) -> StagePicture:
+def _silent_without_probe(stage: StageContext) -> StagePicture:
     if stage.is_running:
         steps = [no_report("unanswered ping", "no node has noticed yet", "not noticed yet")]
         first = "The network has split, but no node has noticed yet."
@@ -114,7 +114,7 @@ def _silent_without_probe(stage: Stage) -> StagePicture:
     return unobserved("unanswered ping", "a missed probe")
 
 
-def suspect(stage: Stage) -> StagePicture:
+def suspect(stage: StageContext) -> StagePicture:
     suspicions = stage.reports("suspect")
     if not suspicions:
         return unobserved("opinion", "a suspicion")
@@ -155,7 +155,7 @@ def alive_rows(reports: Sequence[Report]) -> list[Step]:
     return gossip_rows(reports, labels)
 
 
-def _suspicion_caption(stage: Stage, accused: Meaning, *, has_gossip: bool) -> Caption:
+def _suspicion_caption(stage: StageContext, accused: Meaning, *, has_gossip: bool) -> Caption:
     """An episode keeps only each node's first suspicion, so a fault of the network names no nodes."""
     if stage.subject:
         accusers = reporters(stage, accused.nodes)
@@ -177,7 +177,7 @@ def _suspicion_caption(stage: Stage, accused: Meaning, *, has_gossip: bool) -> C
     )
 
 
-def _false_alarm_caption(stage: Stage, accused: Meaning, denied: Meaning) -> Caption:
+def _false_alarm_caption(stage: StageContext, accused: Meaning, denied: Meaning) -> Caption:
     accusers, deniers = who(accused.nodes), who(denied.nodes)
     if not stage.subject:
         first = f"The network is unreliable, so {accusers} marked a running node as suspect."
@@ -198,7 +198,7 @@ def _gossip_labels(report: Report) -> tuple[str, ...]:
     return f"gossip: {about} is {state}", f"gossip: {about} {state}", f"{about} {state}", "gossip"
 
 
-def dead(stage: Stage) -> StagePicture:
+def dead(stage: StageContext) -> StagePicture:
     verdicts = stage.reports("dead")
     if stage.subject:  # An earlier verdict has another cause, such as a split.
         verdicts = [each for each in verdicts if each.at >= stage.record.began]
@@ -214,7 +214,7 @@ def dead(stage: Stage) -> StagePicture:
     return picture(steps, [*decided, *told][:2], text, opinions_figure(stage))
 
 
-def _announced_stop(stage: Stage, reports: Sequence[Report]) -> StagePicture:
+def _announced_stop(stage: StageContext, reports: Sequence[Report]) -> StagePicture:
     told = gossip_rows(reports, lambda each: (f"{each.about} is stopping", "stopping"))
     first = f"{stage.subject} announced by gossip that it is stopping."
     text = caption("gossip", "warn", (first, "It remains a member, and keeps its data."))
@@ -226,7 +226,7 @@ def _dead_labels(report: Report) -> tuple[str, ...]:
     return f"{report.about} is dead", f"{report.about} dead", f"✕ {report.about}"
 
 
-def _verdict_caption(stage: Stage, own: Sequence[Report], told: Sequence[Report]) -> Caption:
+def _verdict_caption(stage: StageContext, own: Sequence[Report], told: Sequence[Report]) -> Caption:
     # An episode keeps only each node's first verdict, so a split has no count of the deciders.
     second = "A node decides by its own timeout, or learns by gossip."
     if stage.subject:

@@ -44,7 +44,7 @@ from tui.explain.stage_pictures.key_repairs import (
     loss_meaning,
     repair_rows,
 )
-from tui.explain.stage_pictures.model import Cell, Figure, Stage, StagePicture
+from tui.explain.stage_pictures.model import Cell, Figure, StageContext, StagePicture
 from tui.explain.stage_pictures.partitions import (
     received_replicas,
     receiver_rows,
@@ -84,7 +84,7 @@ class ExampleTrace(NamedTuple):
     trace: CausalTrace
 
 
-def keep_hints(stage: Stage) -> StagePicture:
+def keep_hints(stage: StageContext) -> StagePicture:
     """Draw the followed key's latest write that left a hint, or one write for each side of a split."""
     writes = traced_writes(stage)
     if not writes:
@@ -93,7 +93,7 @@ def keep_hints(stage: Stage) -> StagePicture:
     return picture(steps, steps, _write_caption(writes), _hints_figure(stage))
 
 
-def traced_writes(stage: Stage) -> list[ExampleTrace]:
+def traced_writes(stage: StageContext) -> list[ExampleTrace]:
     """Return the episode's writes of the followed key, oldest first."""
     examples = (each for each in stage.episode.writes if each.key == stage.key)
     return [ExampleTrace(each, trace) for each in examples if (trace := _trace_of(each))]
@@ -108,7 +108,7 @@ def write_rows(view: ClusterView, writes: Sequence[ExampleTrace]) -> tuple[Step,
     return tuple(steps)
 
 
-def _hints_figure(stage: Stage) -> Figure:
+def _hints_figure(stage: StageContext) -> Figure:
     """Return the hints on each node at the time of the cards."""
     if stage.is_running:
         nodes = stage.view.nodes.values()
@@ -124,7 +124,7 @@ def _hints_figure(stage: Stage) -> Figure:
     return Figure("hints", cells)
 
 
-def _hints_by_holder(stage: Stage) -> dict[NodeId, int]:
+def _hints_by_holder(stage: StageContext) -> dict[NodeId, int]:
     """Return the largest number of hints that each node is known to have held."""
     held = {each.node: each.count for each in stage.reports("hints stored")}
     if stage.incident is not None and not stage.incident.removed:
@@ -204,7 +204,7 @@ def _value(example: WriteExample) -> str:
     return example.value or "a write"
 
 
-def _hint_counts(stage: Stage) -> StagePicture:
+def _hint_counts(stage: StageContext) -> StagePicture:
     held = _hints_by_holder(stage)
     counted_at = max((each.last_at for each in stage.reports("hints stored")), default=0)
     at = max(counted_at, stage.record.began)
@@ -225,7 +225,7 @@ def _hint_counts(stage: Stage) -> StagePicture:
     return picture(steps, steps, text.stating(Meaning("hints kept", nodes_of(reports))))
 
 
-def hinted_handoff(stage: Stage) -> StagePicture:
+def hinted_handoff(stage: StageContext) -> StagePicture:
     """Draw the delivery of the hints, and the replicas that a removed node copies back."""
     delivered = stage.reports("hints delivered", across_return=True)
     repairs, copied = key_repairs(stage), transfer_total(stage)
@@ -249,7 +249,7 @@ def hinted_handoff(stage: Stage) -> StagePicture:
     return picture(steps, [*example, *totals[:1]], text, figure)
 
 
-def lacked_followed_key(stage: Stage) -> bool:
+def lacked_followed_key(stage: StageContext) -> bool:
     """Return whether the key needed a repair, for which the arrow of another key could be mistaken."""
     return any(each.key == stage.key for each in (*stage.episode.hints, *stage.episode.writes))
 
@@ -266,7 +266,7 @@ def _hint_count_row(delivered: Report) -> Step:
     return step._replace(is_dim=True)
 
 
-def _hints_total(stage: Stage, delivered: Sequence[Report]) -> list[Step]:
+def _hints_total(stage: StageContext, delivered: Sequence[Report]) -> list[Step]:
     if not delivered:
         return []
     meaning = with_cause(stage, _delivered_meaning(delivered))
@@ -290,7 +290,7 @@ def _delivered_meaning(delivered: Sequence[Report]) -> Meaning:
     return total_meaning("hints delivered", delivered)._replace(targets=targets)
 
 
-def _nothing_delivered(stage: Stage, arrivals: Sequence[KeyArrival]) -> StagePicture:
+def _nothing_delivered(stage: StageContext, arrivals: Sequence[KeyArrival]) -> StagePicture:
     if not stage.is_running and (stage.record.count or not stage.has_all_reports):
         return unobserved("hints delivered", "a delivered hint")
     label = "no hint has arrived yet" if stage.is_running else "no hint was delivered"
@@ -300,7 +300,7 @@ def _nothing_delivered(stage: Stage, arrivals: Sequence[KeyArrival]) -> StagePic
     return picture(steps, steps, text.without_report("hints delivered"))
 
 
-def _delivered_figure(stage: Stage, delivered: Sequence[Report]) -> Figure | None:
+def _delivered_figure(stage: StageContext, delivered: Sequence[Report]) -> Figure | None:
     if stage.is_running:
         return None
     cells: dict[NodeId, Cell] = {}
@@ -315,7 +315,9 @@ def follows_mergeable_value(view: ClusterView) -> bool:
     return any(copy.held is not None and is_mergeable(copy.held) for copy in copies)
 
 
-def _return_caption(stage: Stage, delivered: Sequence[Report], repairs: KeyRepairs) -> Caption:
+def _return_caption(
+    stage: StageContext, delivered: Sequence[Report], repairs: KeyRepairs
+) -> Caption:
     if siblings := [each for each in repairs.changes if len(each.after) > 1 and stage.is_split]:
         return _siblings_caption(stage, siblings)
     example = repairs.example
@@ -362,7 +364,7 @@ def _followed_hint_caption(hint: KeyRepair) -> Caption:
     return _handoff_caption(first, short).stating(hint.meaning, arrival_meaning(change))
 
 
-def _transfer_caption(stage: Stage, example: KeyRepair | None) -> Caption:
+def _transfer_caption(stage: StageContext, example: KeyRepair | None) -> Caption:
     term = "rebalancing" if stage.incident and stage.incident.removed else "re-replication"
     if example is None:
         meaning = received_replicas(stage)
@@ -377,7 +379,7 @@ def _transfer_caption(stage: Stage, example: KeyRepair | None) -> Caption:
     return caption(term, "good", (first, f"That is called {term}.")).stating(meaning)
 
 
-def _siblings_caption(stage: Stage, siblings: Sequence[KeyArrival]) -> Caption:
+def _siblings_caption(stage: StageContext, siblings: Sequence[KeyArrival]) -> Caption:
     if follows_mergeable_value(stage.view):
         first = f"The sides exchanged their updates of {shortened(escape_key(stage.key))}."
         receivers = sorted_nodes(each.node for each in siblings)

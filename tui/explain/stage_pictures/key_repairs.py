@@ -16,7 +16,7 @@ from cluster.values.key_names import escape_key
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.replicas import ArrivalKind
 from tui.explain.meaning import MarkKind, Meaning
-from tui.explain.stage_pictures.model import Stage
+from tui.explain.stage_pictures.model import StageContext
 from tui.explain.stage_pictures.parts import DATA, HINT, arrival_remark, arrival_rows, arrows
 from tui.explain.write_steps import Remark, Step
 
@@ -80,7 +80,7 @@ class KeyRepairs(NamedTuple):
         return next(iter(final or self.known), None)
 
 
-def key_repairs(stage: Stage) -> KeyRepairs:
+def key_repairs(stage: StageContext) -> KeyRepairs:
     """Return the repairs of the followed key that a stage draws."""
     known, unexplained = _inferred_repairs(stage)
     for each in stage.episode.arrivals:
@@ -93,13 +93,13 @@ def key_repairs(stage: Stage) -> KeyRepairs:
     return KeyRepairs(sorted(known, key=lambda each: each.at), unexplained)
 
 
-def repair_after_return(stage: Stage) -> KeyRepair | None:
+def repair_after_return(stage: StageContext) -> KeyRepair | None:
     """Return the repair that has brought a returned node up to date, in whichever stage."""
     repairs = (key_repairs(stage.other(name)).example for name in ("returned", "trees clean"))
     return max(filter(None, repairs), key=lambda each: each.at, default=None)
 
 
-def _is_drawn_in(stage: Stage, arrival: KeyArrival) -> bool:
+def _is_drawn_in(stage: StageContext, arrival: KeyArrival) -> bool:
     assert arrival.kind is not None
     if 0 < stage.record.ended < arrival.at:
         return False
@@ -118,7 +118,7 @@ def _is_drawn_in(stage: Stage, arrival: KeyArrival) -> bool:
     return arrival.at >= returned_at and name == stage.record.name
 
 
-def _inferred_repairs(stage: Stage) -> KeyRepairs:
+def _inferred_repairs(stage: StageContext) -> KeyRepairs:
     """Match the polled changes with the messages that might have made them."""
     targets = {each.target for each in stage.deliveries}
     partners = {name for each in stage.reports("repaired") for name in (each.node, each.peer)}
@@ -134,7 +134,7 @@ def _inferred_repairs(stage: Stage) -> KeyRepairs:
     return KeyRepairs(known, [each for each in changes if each not in explained])
 
 
-def _inferred_deliveries(stage: Stage, changes: Sequence[KeyArrival]) -> Iterator[KeyRepair]:
+def _inferred_deliveries(stage: StageContext, changes: Sequence[KeyArrival]) -> Iterator[KeyRepair]:
     remaining = {each.node: each for each in changes}
     hints = stage.reports("hints delivered", across_return=True)
     times = {("hint", each.node, each.peer): each.at for each in hints}
@@ -151,7 +151,9 @@ def _inferred_deliveries(stage: Stage, changes: Sequence[KeyArrival]) -> Iterato
         yield KeyRepair(each.kind, each.source, each.target, at, each.values, change)
 
 
-def _inferred_comparisons(stage: Stage, changes: Sequence[KeyArrival]) -> Iterator[KeyRepair]:
+def _inferred_comparisons(
+    stage: StageContext, changes: Sequence[KeyArrival]
+) -> Iterator[KeyRepair]:
     """Yield the changes of the nodes that repaired keys with only one other holder of the key."""
     snapshot = stage.episode.snapshots.get("back")
     copies = snapshot.followed.copies if snapshot and snapshot.followed.key == stage.key else {}
@@ -172,11 +174,11 @@ def loss_meaning(hint: KeyHint) -> Meaning:
     return Meaning("hint lost", (hint.holder,), about=hint.target)
 
 
-def key_name(stage: Stage) -> str:
+def key_name(stage: StageContext) -> str:
     return shortened(escape_key(stage.key))
 
 
-def lost_hint_row(stage: Stage) -> Step | None:
+def lost_hint_row(stage: StageContext) -> Step | None:
     if (hint := stage.lost_hint) is None:
         return None
     key = key_name(stage).rpartition("/")[2] or key_name(stage)

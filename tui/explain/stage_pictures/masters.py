@@ -11,7 +11,7 @@ from cluster.util.grammar import counted, singular_or_plural
 from cluster.values.members import NodeId
 from tui.explain.caption.moment import Caption, caption
 from tui.explain.meaning import Meaning
-from tui.explain.stage_pictures.model import Stage, StagePicture
+from tui.explain.stage_pictures.model import StageContext, StagePicture
 from tui.explain.stage_pictures.parts import (
     DATA,
     GOSSIP,
@@ -31,7 +31,7 @@ from tui.explain.stage_pictures.parts import (
 from tui.explain.write_steps import Step
 
 
-def failover(stage: Stage) -> StagePicture:
+def failover(stage: StageContext) -> StagePicture:
     """Draw the timer or the votes that made the next master."""
     reports = partial(stage.reports, across_return=True)
     terms = [each for each in reports("term began") if each.at >= stage.record.began]
@@ -70,7 +70,7 @@ def _master_labels(report: Report) -> tuple[str, ...]:
     return f"serves as master, term {report.count}", "serves as master", "master"
 
 
-def _without_new_master(stage: Stage, steps: list[Step]) -> StagePicture:
+def _without_new_master(stage: StageContext, steps: list[Step]) -> StagePicture:
     if stage.record.overtaken:
         steps = [*steps, no_report("serves", "no other node became master", "no new master")]
         first = "No other node became master before the fault ended."
@@ -87,7 +87,7 @@ def _without_new_master(stage: Stage, steps: list[Step]) -> StagePicture:
     return picture(steps, steps, text.without_report("takeover"))
 
 
-def _failover_caption(stage: Stage, master: NodeId, voters: Sequence[NodeId]) -> Caption:
+def _failover_caption(stage: StageContext, master: NodeId, voters: Sequence[NodeId]) -> Caption:
     if stage.architecture != "majority":
         return caption(
             "failover",
@@ -123,7 +123,7 @@ def master_copy_rows(copies: Sequence[Report]) -> list[Step]:
     ]
 
 
-def repair_by_master(stage: Stage) -> StagePicture | None:
+def repair_by_master(stage: StageContext) -> StagePicture | None:
     """Draw how the returning nodes took the master's data, or return None if none did."""
     discards, copies = stage.reports("discarded"), stage.reports("copied master")
     terms = stage.reports("term began")
@@ -154,7 +154,9 @@ def repair_by_master(stage: Stage) -> StagePicture | None:
     return picture(steps, brief, text)
 
 
-def _repair_caption(stage: Stage, discards: Sequence[Report], others: Sequence[Report]) -> Caption:
+def _repair_caption(
+    stage: StageContext, discards: Sequence[Report], others: Sequence[Report]
+) -> Caption:
     if discards:
         discarded = total_meaning("discarded", discards)
         return _discard_caption(stage, discarded).stating(discarded)
@@ -175,7 +177,7 @@ def _repair_caption(stage: Stage, discards: Sequence[Report], others: Sequence[R
     return caption("replica", "good", (first, second)).stating(meaning)
 
 
-def _discard_caption(stage: Stage, discarded: Meaning) -> Caption:
+def _discard_caption(stage: StageContext, discarded: Meaning) -> Caption:
     nodes, keys = who(discarded.nodes), counted(discarded.count, "key")
     first = f"{nodes} took the master's data, and discarded writes to {keys}."
     short = f"{nodes} discarded writes to {keys}."

@@ -72,7 +72,7 @@ class StagePicture(NamedTuple):
     """The loss of the followed key's hint, which preceded the stage."""
 
 
-class Stage(NamedTuple):
+class StageContext(NamedTuple):
     view: ClusterView
     episode: Episode
     incident: IncidentAccount | None
@@ -130,7 +130,7 @@ class Stage(NamedTuple):
     def lost_hint(self) -> KeyHint | None:
         return self.episode.lost_hint(self.key)
 
-    def other(self, name: StageName) -> Stage:
+    def other(self, name: StageName) -> StageContext:
         """Return another stage of the same incident."""
         assert self.incident is not None
         return self._replace(record=self.incident.stage(name))
@@ -185,9 +185,9 @@ class Stage(NamedTuple):
         return list(latest.values())
 
 
-def stage_of(view: ClusterView, incident: IncidentAccount, name: StageName) -> Stage:
+def stage_of(view: ClusterView, incident: IncidentAccount, name: StageName) -> StageContext:
     """Return the input of a stage's picture for the view's followed key."""
     episode_id = episode_id_of(incident)
     episode = view.episodes.find(episode_id) or Episode(episode_id)
     record = incident.stage(name)
-    return Stage(view, episode, incident, record, view.followed.key, architecture_of(view))
+    return StageContext(view, episode, incident, record, view.followed.key, architecture_of(view))

@@ -10,7 +10,7 @@ from tui.explain.meaning import ALL_COPIED, Meaning
 from tui.explain.stage_pictures.detection import alive_rows
 from tui.explain.stage_pictures.key_repairs import example_rows, key_repairs, repair_rows
 from tui.explain.stage_pictures.masters import master_copy_rows
-from tui.explain.stage_pictures.model import Figure, Stage, StagePicture
+from tui.explain.stage_pictures.model import Figure, StageContext, StagePicture
 from tui.explain.stage_pictures.parts import (
     DATA,
     GOSSIP,
@@ -37,7 +37,7 @@ def replicas(count: int) -> str:
     return counted(count, "replica") if count else "replicas"
 
 
-def received_replicas(stage: Stage) -> Meaning | None:
+def received_replicas(stage: StageContext) -> Meaning | None:
     """Return the replicas that the nodes received in a stage, or None if none is known. Without all
     reports, the count is 0 unless the ring shows it.
     """
@@ -54,13 +54,13 @@ def received_replicas(stage: Stage) -> Meaning | None:
     return received if received.nodes else None
 
 
-def _has_every_transfer(stage: Stage) -> bool:
+def _has_every_transfer(stage: StageContext) -> bool:
     return stage.was_streamed(
         (stage.other("back") if stage.is_after_return else stage).record.began
     )
 
 
-def _share_of_empty_node(stage: Stage) -> int:
+def _share_of_empty_node(stage: StageContext) -> int:
     """Return the number of replicas that the ring has given to a node that began without any, or 0.
     Such a node copies them at its start, before an observer can connect to it.
     """
@@ -74,11 +74,11 @@ def _share_of_empty_node(stage: Stage) -> int:
     return sum(node.partitions for node in nodes if node.name == stage.subject and node.sees)
 
 
-def missing_replicas(stage: Stage) -> list[Meaning]:
+def missing_replicas(stage: StageContext) -> list[Meaning]:
     return [Meaning("replicas missing", count=stage.record.missing)] if stage.record.missing else []
 
 
-def transfer_example(stage: Stage) -> list[Step]:
+def transfer_example(stage: StageContext) -> list[Step]:
     """Return the message that carried the followed key, or else the first transfer. A join shows
     every source of the new node.
     """
@@ -96,7 +96,7 @@ def transfer_example(stage: Stage) -> list[Step]:
     return [arrows(Meaning("followed copy"), links, labels, DATA, shown[0].at)]
 
 
-def receiver_rows(stage: Stage) -> list[Step]:
+def receiver_rows(stage: StageContext) -> list[Step]:
     """Return a row with the number of replicas that each node copied, if several nodes did."""
     filled = [each for each in stage.reports("filled") if each.node]
     if len(filled) < 2 or not stage.reports("transferred") or not _has_every_transfer(stage):
@@ -108,7 +108,7 @@ def receiver_rows(stage: Stage) -> list[Step]:
     return marks("replicas copied", filled, labels, DATA)
 
 
-def transfer_total(stage: Stage) -> list[Step]:
+def transfer_total(stage: StageContext) -> list[Step]:
     """Return a note about all the replicas that a stage moved, or no row if it moved none."""
     if (copied := received_replicas(stage)) is None:
         return []
@@ -134,18 +134,18 @@ def transfer_total(stage: Stage) -> list[Step]:
     return [note(copied._replace(code=ALL_COPIED), *variants, role="good", at=at)]
 
 
-def _transfers_and_total(stage: Stage) -> tuple[list[Step], list[Step]]:
+def _transfers_and_total(stage: StageContext) -> tuple[list[Step], list[Step]]:
     """Return all rows about the replicas that a stage moved, and their brief form."""
     example, result = transfer_example(stage), transfer_total(stage)
     rows = repair_rows(key_repairs(stage), 2) or example
     return [*rows, *receiver_rows(stage), *result], [*example, *result]
 
 
-def _figure(stage: Stage, end: str) -> Figure | None:
+def _figure(stage: StageContext, end: str) -> Figure | None:
     return partitions_figure(stage.episode.snapshots.get(START), stage.episode.snapshots.get(end))
 
 
-def _copies_in_words(stage: Stage, copied: Meaning) -> tuple[str, list[Meaning]]:
+def _copies_in_words(stage: StageContext, copied: Meaning) -> tuple[str, list[Meaning]]:
     """Return a clause such as "n3 got jam, and the nodes copied 41 replicas", and its meanings."""
     is_named = len(copied.nodes) <= 3 and copied.count
     nodes = who(copied.nodes) if is_named else "the nodes"
@@ -157,7 +157,7 @@ def _copies_in_words(stage: Stage, copied: Meaning) -> tuple[str, list[Meaning]]
     return f"{result}, and {clause}", [copied, example.meaning]
 
 
-def re_replicate(stage: Stage) -> StagePicture:
+def re_replicate(stage: StageContext) -> StagePicture:
     removals = stage.reports("removed")
     if not removals and not stage.reports("filled"):
         return unobserved("replicas copied", "a change of the ring")
@@ -177,7 +177,7 @@ def re_replicate(stage: Stage) -> StagePicture:
     return picture([*steps, *kept, *rows], brief or steps, text, figure)
 
 
-def _kept_hint_rows(stage: Stage) -> list[Step]:
+def _kept_hint_rows(stage: StageContext) -> list[Step]:
     """Mark the new replica of the followed key if it needed no transfer, because it had the hint."""
     snapshot = stage.episode.snapshots.get("rebuilt")
     hints = [each for each in stage.episode.hints if each.key == stage.key]
@@ -192,7 +192,7 @@ def _kept_hint_rows(stage: Stage) -> list[Step]:
     return [Step(role="good", marks=(mark,), at=stage.record.began)]
 
 
-def _rebuild_caption(stage: Stage, absent: str) -> Caption:
+def _rebuild_caption(stage: StageContext, absent: str) -> Caption:
     first = f"The ring dropped {absent}, which stayed dead, and chose new replicas."
     short = f"The ring dropped {absent}."
     if missing := missing_replicas(stage):
@@ -215,7 +215,7 @@ def _rebuild_caption(stage: Stage, absent: str) -> Caption:
     ).stating(*meanings)
 
 
-def join(stage: Stage) -> StagePicture:
+def join(stage: StageContext) -> StagePicture:
     announcement = alive_rows(stage.reports("alive"))
     rows, brief = _transfers_and_total(stage)
     copy = master_copy_rows([e for e in stage.reports("copied master") if e.node == stage.subject])
@@ -227,7 +227,7 @@ def join(stage: Stage) -> StagePicture:
     return picture(steps, brief, text, _figure(stage, END))
 
 
-def _join_caption(stage: Stage, has_copied_master: bool) -> Caption:
+def _join_caption(stage: StageContext, has_copied_master: bool) -> Caption:
     name, copied = stage.subject, received_replicas(stage)
     joined = f"{name} joined the cluster."
     if has_copied_master:
@@ -251,7 +251,7 @@ def is_leave(view: ClusterView, episode_id: EpisodeId) -> bool:
     return is_leaving or (episode is not None and bool(episode.reports_of("left")))
 
 
-def drain(stage: Stage) -> StagePicture:
+def drain(stage: StageContext) -> StagePicture:
     name, departures = stage.subject, stage.reports("left")
     variants = f"{name} gives up its partitions", f"{name} drains"
     start = [note(Meaning("drain", (name,)), *variants, at=stage.record.began)]

@@ -13,7 +13,7 @@ from cluster.values.members import NOBODY, MemberState, NodeId
 from tui.explain.background import OTHER_CLIENTS, is_mostly_background
 from tui.explain.caption.moment import Caption, caption, names
 from tui.explain.meaning import MarkKind, Meaning
-from tui.explain.stage_pictures.model import Cell, Figure, Stage, StagePicture
+from tui.explain.stage_pictures.model import Cell, Figure, StageContext, StagePicture
 from tui.explain.write_steps import Link, Remark, Step
 
 ROWS_MAX: Final = 4
@@ -41,12 +41,12 @@ def who(nodes: Sequence[NodeId]) -> str:
     return names(nodes) if len(nodes) <= 3 else counted(len(nodes), "node")
 
 
-def reporters(stage: Stage, nodes: Sequence[NodeId]) -> str:
+def reporters(stage: StageContext, nodes: Sequence[NodeId]) -> str:
     """Return the nodes that did some work, which further nodes might have done without a report."""
     return bounded(stage, who(nodes))
 
 
-def bounded(stage: Stage, amount: str) -> str:
+def bounded(stage: StageContext, amount: str) -> str:
     """Return an amount such as "40 hints", to which further nodes might have added without a report."""
     return amount if stage.has_all_reports else f"at least {amount}"
 
@@ -60,7 +60,7 @@ def total_meaning(kind: MarkKind, reports: Sequence[Report]) -> Meaning:
     return Meaning(kind, nodes_of(reports), count=total(reports))
 
 
-def with_cause(stage: Stage, meaning: Meaning) -> Meaning:
+def with_cause(stage: StageContext, meaning: Meaning) -> Meaning:
     """Mark a total of hints or of repaired keys if other clients' writes account for most of it."""
     entries = stage.episode.arrivals if meaning.kind == "keys repaired" else stage.episode.hints
     own = sum(each.key == stage.key for each in entries)
@@ -157,7 +157,7 @@ def arrival_rows(arrivals: Sequence[KeyArrival], role: str = "good") -> list[Ste
     return [Step(role=role, marks=changes, at=min(each.at for each in arrivals))]
 
 
-def opinions_figure(stage: Stage) -> Figure | None:
+def opinions_figure(stage: StageContext) -> Figure | None:
     """Return the state in which each node saw the incident's nodes when the stage ended."""
     snapshot = stage.episode.snapshots.get(stage.record.name)
     if snapshot is None:

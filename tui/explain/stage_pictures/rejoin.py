@@ -10,7 +10,7 @@ from tui.explain.meaning import Meaning
 from tui.explain.stage_pictures.detection import alive_rows
 from tui.explain.stage_pictures.key_repairs import lost_hint_row
 from tui.explain.stage_pictures.masters import repair_by_master
-from tui.explain.stage_pictures.model import Stage, StagePicture
+from tui.explain.stage_pictures.model import StageContext, StagePicture
 from tui.explain.stage_pictures.partitions import missing_replicas
 from tui.explain.stage_pictures.parts import (
     no_report,
@@ -23,7 +23,7 @@ from tui.explain.stage_pictures.parts import (
 from tui.explain.write_steps import Remark, Step
 
 
-def rejoin(stage: Stage) -> StagePicture:
+def rejoin(stage: StageContext) -> StagePicture:
     reports = stage.reports("alive")
     steps = alive_rows(reports)
     if not steps:
@@ -59,7 +59,7 @@ def rejoin(stage: Stage) -> StagePicture:
     )
 
 
-def return_clause(stage: Stage) -> str:
+def return_clause(stage: StageContext) -> str:
     """Return "n4 is back", or the past tense if the node has since stopped or fallen silent."""
     view, name, incident = stage.view, stage.subject, stage.incident
     if not name or incident is None or not has_returned(view, incident, view.at):
@@ -72,7 +72,7 @@ def return_clause(stage: Stage) -> str:
     return f"{name} returned" if is_past else f"{name} is back"
 
 
-def _rejoin_without_news(stage: Stage) -> StagePicture:
+def _rejoin_without_news(stage: StageContext) -> StagePicture:
     returned = return_clause(stage)
     if stage.is_running:
         steps = [no_report("news", "no node has reported the return yet", "no news yet")]
@@ -87,7 +87,7 @@ def _rejoin_without_news(stage: Stage) -> StagePicture:
     return picture(steps, steps, text.without_report("opinion"), opinions_figure(stage))
 
 
-def converged(stage: Stage) -> StagePicture:
+def converged(stage: StageContext) -> StagePicture:
     """Mark the nodes that agree. Under a master, first draw the repair that this stage waits for."""
     snapshot = stage.episode.snapshots.get("one view")
     agreeing = [node.name for node in snapshot.nodes if node.sees] if snapshot is not None else []
@@ -112,7 +112,7 @@ def converged(stage: Stage) -> StagePicture:
     return repair._replace(steps=tuple(sorted((*repair.steps, *steps), key=lambda row: row.at or float("inf"))))  # fmt: skip
 
 
-def _agreement_caption(stage: Stage, count: int, topic: str) -> Caption:
+def _agreement_caption(stage: StageContext, count: int, topic: str) -> Caption:
     which = "running" if stage.has_all_reports else "reporting"
     if stage.view.sample is not None:
         which = "sampled"
