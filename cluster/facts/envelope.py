@@ -16,11 +16,6 @@ from cluster.facts.node import (
     FactsLost,
     FaultHealed,
     FaultInjected,
-    FlowLost,
-    FlowMeasured,
-    FlowOverflowed,
-    FlowStarted,
-    FlowStopped,
     HealthChanged,
     HintsDelivered,
     HintsExpired,
@@ -43,6 +38,11 @@ from cluster.facts.node import (
     OperationStarted,
     PartitionFilled,
     PersistFailed,
+    PipelineLost,
+    PipelineMeasured,
+    PipelineOverflowed,
+    PipelineStarted,
+    PipelineStopped,
     ProbeMissed,
     PulseReported,
     ReadRepaired,
@@ -197,11 +197,11 @@ Payload = (
     | RoomMoved
     | RoomMoveFailed
     | SupervisorEscalated
-    | FlowStarted
-    | FlowStopped
-    | FlowMeasured
-    | FlowOverflowed
-    | FlowLost
+    | PipelineStarted
+    | PipelineStopped
+    | PipelineMeasured
+    | PipelineOverflowed
+    | PipelineLost
     | FaultInjected
     | FaultHealed
     | ProcessObserved

@@ -1020,7 +1020,7 @@ class MessagesMissed(Struct, frozen=True, array_like=True, tag="topic.miss"):
 # --- pipelines -----------------------------------------------------------------------------------
 
 
-class FlowStarted(Struct, frozen=True, array_like=True, tag="flow.start"):
+class PipelineStarted(Struct, frozen=True, array_like=True, tag="flow.start"):
     """This node started running stages of a pipeline."""
 
     flow: str
@@ -1031,7 +1031,7 @@ class FlowStarted(Struct, frozen=True, array_like=True, tag="flow.start"):
     """The node on which the pipeline was declared."""
 
 
-class FlowStopped(Struct, frozen=True, array_like=True, tag="flow.stop"):
+class PipelineStopped(Struct, frozen=True, array_like=True, tag="flow.stop"):
     """This node stopped a pipeline's stages and discarded their queued items. `rows` has the final
     totals.
     """
@@ -1041,7 +1041,7 @@ class FlowStopped(Struct, frozen=True, array_like=True, tag="flow.stop"):
     by: NodeId
 
 
-class FlowMeasured(Struct, frozen=True, array_like=True, tag="flow.depths"):
+class PipelineMeasured(Struct, frozen=True, array_like=True, tag="flow.depths"):
     """The current metrics of a pipeline's stages on this node, sent with each metrics report."""
 
     flow: str
@@ -1051,7 +1051,7 @@ class FlowMeasured(Struct, frozen=True, array_like=True, tag="flow.depths"):
     rows: tuple[StageRow, ...]
 
 
-class FlowOverflowed(Struct, frozen=True, array_like=True, tag="flow.refuse"):
+class PipelineOverflowed(Struct, frozen=True, array_like=True, tag="flow.refuse"):
     """A stage rejected an item for the first time because its queue was full."""
 
     flow: str
@@ -1059,7 +1059,7 @@ class FlowOverflowed(Struct, frozen=True, array_like=True, tag="flow.refuse"):
     limit: int
 
 
-class FlowLost(Struct, frozen=True, array_like=True, tag="flow.lose"):
+class PipelineLost(Struct, frozen=True, array_like=True, tag="flow.lose"):
     """Items were lost between a pipeline stage on this node and the next stage.
 
     A negative count corrects an earlier report. That happens if the next stage was wrongly

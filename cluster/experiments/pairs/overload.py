@@ -21,7 +21,7 @@ from cluster.experiments.pairs.model import (
     percent,
 )
 from cluster.facts.envelope import Fact
-from cluster.facts.node import FlowMeasured, PulseReported
+from cluster.facts.node import PipelineMeasured, PulseReported
 from cluster.protocol.effects import Response
 from cluster.protocol.inputs import StartPipelineCommand
 from cluster.protocol.messages import PutRequest, Refusal
@@ -524,7 +524,7 @@ def _measure_overloaded_pipeline(
 
     def on_fact(fact: Fact) -> None:
         payload = fact.payload
-        if not isinstance(payload, FlowMeasured):
+        if not isinstance(payload, PipelineMeasured):
             return
         for row in payload.rows:
             measures.last[row.index] = row

@@ -18,7 +18,13 @@ from collections import deque
 from random import Random
 
 from cluster.config import FlowConfig
-from cluster.facts.node import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
+from cluster.facts.node import (
+    PipelineLost,
+    PipelineMeasured,
+    PipelineOverflowed,
+    PipelineStarted,
+    PipelineStopped,
+)
 from cluster.node.streams.pipeline import PipelineRegistry, spec_error_message
 from cluster.node.streams.stage import PipelineStage, StageWorker, WaitingItem
 from cluster.protocol.effects import KnownPipelines, UnreachableStages
@@ -162,7 +168,7 @@ class Pipelines:
                 worker.stages.append(stage)
                 names.append(stage_spec.name)
         if names:
-            out.emit(FlowStarted(spec.name, spec.way, tuple(names), entry.by))
+            out.emit(PipelineStarted(spec.name, spec.way, tuple(names), entry.by))
 
     def _stop_local_stages(self, entry: FlowEntry) -> None:
         """Stop the local stages of a pipeline and discard their items."""
@@ -177,7 +183,7 @@ class Pipelines:
             self._reported_full.discard(key)
             self._reported_lost.pop(key, None)
         if rows:
-            self._out.emit(FlowStopped(entry.spec.name, tuple(rows), entry.by))
+            self._out.emit(PipelineStopped(entry.spec.name, tuple(rows), entry.by))
 
     # --- messages between stages --------------------------------------------------------------
 
@@ -373,12 +379,12 @@ class Pipelines:
         flow, name = stage_key[0], stage.spec.name
         if stage.refused and stage_key not in self._reported_full:
             self._reported_full.add(stage_key)
-            self._out.emit(FlowOverflowed(flow, name, stage.limit))
+            self._out.emit(PipelineOverflowed(flow, name, stage.limit))
         lost = stage.outlet.lost_count if stage.outlet is not None else 0
         additional = lost - self._reported_lost.get(stage_key, 0)
         if additional:
             self._reported_lost[stage_key] = lost
-            self._out.emit(FlowLost(flow, name, stage.neighbour_node(+1), additional))
+            self._out.emit(PipelineLost(flow, name, stage.neighbour_node(+1), additional))
 
     def emit_metrics(self) -> None:
         """Report the metrics of all stages on this node, as one event per pipeline."""
@@ -392,7 +398,7 @@ class Pipelines:
         for name, stages in flows.items():
             rows = tuple(stage.take_metrics(now) for stage in stages)
             way = stages[0].entry.spec.way
-            self._out.emit(FlowMeasured(name, way, now - self._measured_at, rows))
+            self._out.emit(PipelineMeasured(name, way, now - self._measured_at, rows))
         self._measured_at = now
 
     def _sorted_stages(self) -> list[PipelineStage]:

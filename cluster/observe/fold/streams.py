@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import (
-    FlowMeasured,
-    FlowStarted,
-    FlowStopped,
+    PipelineMeasured,
+    PipelineStarted,
+    PipelineStopped,
     TopicDelivered,
     TopicPublished,
 )
@@ -20,16 +20,18 @@ from cluster.observe.view.model import (
     TOPICS_SEEN_MAX,
     Broadcast,
     Broadcasts,
-    FlowStage,
     FlowView,
     Leg,
+    PipelineStageView,
     StageQueueLengths,
 )
 from cluster.values.pipelines import StageRow
 
 
 def apply_flow_event(
-    flows: dict[str, FlowView], fact: Fact, payload: FlowStarted | FlowStopped | FlowMeasured
+    flows: dict[str, FlowView],
+    fact: Fact,
+    payload: PipelineStarted | PipelineStopped | PipelineMeasured,
 ) -> dict[str, FlowView]:
     """Apply a start, stop or measurement event to the known stream pipelines, and return the
     result.
@@ -37,14 +39,14 @@ def apply_flow_event(
     A finished pipeline keeps its last measurements until a pipeline with the same name starts.
     """
     old = flows.get(payload.flow)
-    if isinstance(payload, FlowStopped):
+    if isinstance(payload, PipelineStopped):
         new = old or FlowView(payload.flow)
     elif old is not None and old.running:
         new = replace(old, way=payload.way)
     else:
         new = FlowView(payload.flow, payload.way)
-    if not isinstance(payload, FlowStarted):
-        ended = isinstance(payload, FlowStopped)
+    if not isinstance(payload, PipelineStarted):
+        ended = isinstance(payload, PipelineStopped)
         stages = {row.index: _updated_stage(new, fact, row, ended=ended) for row in payload.rows}
         new = replace(new, stages=dict(sorted((new.stages | stages).items())))
     flows = flows | {payload.flow: replace(new, at=max(new.at, fact.at))}
@@ -54,17 +56,19 @@ def apply_flow_event(
     return {name: flows[name] for name in sorted(flows)}
 
 
-def _updated_stage(flow: FlowView, fact: Fact, metrics: StageRow, *, ended: bool) -> FlowStage:
+def _updated_stage(
+    flow: FlowView, fact: Fact, metrics: StageRow, *, ended: bool
+) -> PipelineStageView:
     previous = flow.stages.get(metrics.index)
     depth = StageQueueLengths(fact.at, metrics.queue, metrics.waiting)
     if previous is None or (previous.node, previous.epoch) != (fact.node, fact.epoch):
-        return FlowStage(fact.node, fact.epoch, metrics, fact.at, ended, history=(depth,))
+        return PipelineStageView(fact.node, fact.epoch, metrics, fact.at, ended, history=(depth,))
     span = fact.at - previous.at
     entered, left = metrics.entered - previous.row.entered, metrics.left - previous.row.left
     refused = metrics.refused - previous.row.refused
     if span <= 0 or min(entered, left, refused) < 0:
         return replace(previous, row=metrics, at=fact.at, ended=ended)
-    return FlowStage(
+    return PipelineStageView(
         node=fact.node,
         epoch=fact.epoch,
         row=metrics,

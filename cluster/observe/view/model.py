@@ -659,7 +659,7 @@ class StageQueueLengths(Struct, frozen=True, gc=False):
     """Number of items that wait at the source."""
 
 
-class FlowStage(Struct, frozen=True, gc=False):
+class PipelineStageView(Struct, frozen=True, gc=False):
     """One stage of a pipeline, as its node last measured it."""
 
     node: NodeId
@@ -683,7 +683,7 @@ class FlowView(Struct, frozen=True, gc=False):
 
     name: str
     way: Way = "demand"
-    stages: dict[int, FlowStage] = {}
+    stages: dict[int, PipelineStageView] = {}
     """The reported stages, by index."""
     at: int = 0
     """The time of the latest fact about the pipeline."""

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from cluster.config import SECOND
-from cluster.facts.node import FlowMeasured
+from cluster.facts.node import PipelineMeasured
 from cluster.node.streams.stage import PipelineStage
 from cluster.protocol.inputs import StartPipelineCommand
 from cluster.protocol.messages import FlowDemand, FlowItems, Refusal
@@ -69,7 +69,7 @@ def stage(world: World, index: int, name: str = "quiz") -> PipelineStage:
 
 def rows(world: World, index: int, name: str = "quiz") -> list[StageRow]:
     """Return all reported measurements of one pipeline stage."""
-    reported = [f for f in world.told(FlowMeasured) if f.flow == name]
+    reported = [f for f in world.told(PipelineMeasured) if f.flow == name]
     return [row for f in reported for row in f.rows if row.index == index]
 
 

@@ -6,7 +6,13 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
-from cluster.facts.node import FlowLost, FlowMeasured, FlowOverflowed, FlowStarted, FlowStopped
+from cluster.facts.node import (
+    PipelineLost,
+    PipelineMeasured,
+    PipelineOverflowed,
+    PipelineStarted,
+    PipelineStopped,
+)
 from cluster.protocol.effects import KnownPipelines, UnreachableStages
 from cluster.protocol.inputs import PipelinesQuery, StartPipelineCommand, StopPipelineCommand
 from cluster.protocol.messages import Refusal
@@ -60,7 +66,7 @@ def test_shedding_bounds_the_queue_and_rejects_the_excess() -> None:
     assert stage(world, 1).refused == pytest.approx(8_000, rel=0.05)
     # The queue holds 100 items, so an accepted item waits behind at most 99 other items.
     assert rows(world, 2)[-1].p99_us < 100 * COST_US + 100_000
-    (first,) = world.told(FlowOverflowed)
+    (first,) = world.told(PipelineOverflowed)
     assert (first.stage, first.limit) == ("grade", 100)
 
 
@@ -178,7 +184,7 @@ def test_pipeline_declared_on_any_node_is_known_to_all_nodes() -> None:
         assert isinstance(roll, KnownPipelines)
         assert [(e.spec.name, e.by, e.stopped) for e in roll.entries] == [("quiz", "n5", False)]
         assert len(roll.rows) == (1 if name in ("n1", "n2", "n3") else 0)
-    started = world.told(FlowStarted)
+    started = world.told(PipelineStarted)
     assert sorted(s.stages for s in started) == [("answers",), ("grade",), ("store",)]
 
 
@@ -189,11 +195,11 @@ def test_stopped_pipeline_runs_nowhere_and_can_be_declared_again() -> None:
     world.run(2)
     assert world.call("n3", StopPipelineCommand("quiz")) is None
     world.run(1)
-    assert len(world.told(FlowStopped)) == 3
-    assert sum(row.queue for s in world.told(FlowStopped) for row in s.rows) > 1_000
-    quiet = len(world.told(FlowMeasured))
+    assert len(world.told(PipelineStopped)) == 3
+    assert sum(row.queue for s in world.told(PipelineStopped) for row in s.rows) > 1_000
+    quiet = len(world.told(PipelineMeasured))
     world.run(2)
-    assert len(world.told(FlowMeasured)) == quiet
+    assert len(world.told(PipelineMeasured)) == quiet
     declare(world, three("demand"), at="n2")
     world.run(2)
     assert stage(world, 2).left > 200
@@ -225,7 +231,7 @@ def test_demand_of_a_dead_stage_is_dropped_and_renewed_when_it_returns() -> None
     sent = stage(world, 0).left
     world.run(3)
     assert stage(world, 0).left == sent
-    lost = sum(fact.count for fact in world.told(FlowLost))
+    lost = sum(fact.count for fact in world.told(PipelineLost))
     assert 0 < lost <= 100 + 50
     world.start("n2", ("n1",))
     world.run(60)
@@ -249,11 +255,11 @@ def test_stage_wrongly_declared_dead_loses_only_in_flight_items() -> None:
     world.run(2)
     world.pause("n2")
     world.until(lambda: closed(world), 10, "n2 is believed dead")
-    assert sum(fact.count for fact in world.told(FlowLost)) > 0
+    assert sum(fact.count for fact in world.told(PipelineLost)) > 0
     world.resume("n2")
     world.run(40)
     found = counters.balance()
-    assert sum(fact.count for fact in world.told(FlowLost)) == found["lost"]
+    assert sum(fact.count for fact in world.told(PipelineLost)) == found["lost"]
     assert found["arrived"] == 3_000
     assert counters.missing(found) == found["lost"] <= 50
 

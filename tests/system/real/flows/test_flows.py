@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from cluster.config import SECOND
-from cluster.observe.view.model import FlowStage
+from cluster.observe.view.model import PipelineStageView
 from cluster.runtime.http_api.http_client import HttpApiClient
 from cluster.values.members import Address
 from cluster.values.pipelines import Way
@@ -47,7 +47,7 @@ class Flooded:
         self.on = on
         self.way = way
 
-    def stages(self) -> dict[int, FlowStage]:
+    def stages(self) -> dict[int, PipelineStageView]:
         flow = self.on.view.flows.get(self.way)
         return flow.stages if flow is not None else {}
 
