@@ -21,7 +21,7 @@ from cluster.config import HLC_AHEAD_US_MAX, DurationUs, TimeUs
 from cluster.facts.envelope import Fact, Payload
 from cluster.facts.node import (
     HintsExpired,
-    PulseReported,
+    MetricsReported,
     SnapshotTaken,
     SuspicionConfirmed,
     SuspicionRaised,
@@ -135,7 +135,7 @@ def _shift_times(payload: Payload, ahead_us: int) -> Payload:
                 link_faults={kind: to_local_us(at) for kind, at in payload.link_faults.items()},
                 healed_faults={kind: to_local_us(at) for kind, at in payload.healed_faults.items()},
             )
-        case PulseReported():
+        case MetricsReported():
             return replace(
                 payload,
                 hints=tuple(replace(h, oldest_at=to_local_us(h.oldest_at)) for h in payload.hints),

@@ -8,7 +8,7 @@ consecutively. An observer that misses facts receives `FactsLost` and a new `Sna
 snapshot is also a fact, so every view is built by folding facts.
 
 A message is reported by its sender and receiver only if the sender marked it as `traced`.
-`PulseReported` contains the exact totals. Timestamps are microseconds since 1970 on the reporting
+`MetricsReported` contains the exact totals. Timestamps are microseconds since 1970 on the reporting
 node's clock, and the names of durations end in `_us`.
 
 Tags and field order are part of the recording format (`tests/compat/formats.txt`). Add new fields

@@ -28,6 +28,7 @@ from cluster.facts.node import (
     MessageReceived,
     MessageSent,
     MessagesMissed,
+    MetricsReported,
     NameFenced,
     NameLost,
     NameRegistered,
@@ -44,7 +45,6 @@ from cluster.facts.node import (
     PipelineStarted,
     PipelineStopped,
     ProbeMissed,
-    PulseReported,
     ReadRepaired,
     ReapingWaited,
     RecordCorrupted,
@@ -137,7 +137,7 @@ Payload = (
     NodeStarted
     | NodeStopped
     | SnapshotTaken
-    | PulseReported
+    | MetricsReported
     | StallNoticed
     | FactsLost
     | PersistFailed

@@ -200,7 +200,7 @@ class SnapshotTaken(Struct, frozen=True, array_like=True, tag="snapshot"):
     """The node's current figures. A new figure belongs in `ReportedFigures`, and not in this fact."""
 
 
-class PulseReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
+class MetricsReported(Struct, frozen=True, array_like=True, gc=False, tag="pulse"):
     """A periodic metrics report, with exact totals for the last `interval_us` and current queue
     depths.
     """
@@ -718,7 +718,7 @@ class ReadRepaired(Struct, frozen=True, array_like=True, tag="rr.repair"):
 class TreeCompared(Struct, frozen=True, array_like=True, tag="aae.exchange"):
     """An anti-entropy round found differences, or found that the replicas match again.
 
-    Rounds in which the replicas still match aren't reported. `PulseReported` contains the time of
+    Rounds in which the replicas still match aren't reported. `MetricsReported` contains the time of
     the latest round.
     """
 

@@ -11,7 +11,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from cluster.config import SECOND, Config
-from cluster.facts.node import MessageDropped, NodeStarted, PulseReported, SnapshotTaken
+from cluster.facts.node import MessageDropped, MetricsReported, NodeStarted, SnapshotTaken
 from cluster.node.availability import AvailabilityCheck
 from cluster.node.rooms.service import RoomService
 from cluster.node.streams.topics import Topics
@@ -44,9 +44,9 @@ REFUSALS_MAX = 64
 OTHER_SECRETS_MAX = 64
 REFUSAL_REPORT_DELAY_US = 2 * SECOND
 REFUSAL_REPEAT_US = 600 * SECOND
-DROPS_REPORTED_PER_PULSE = 5
+DROPS_REPORTED_PER_PERIOD = 5
 """Maximum number of dropped packets that are reported individually per metrics interval."""
-_Report = TypeVar("_Report", bound=SnapshotTaken | PulseReported)
+_Report = TypeVar("_Report", bound=SnapshotTaken | MetricsReported)
 
 
 class ReportSources(Protocol):
@@ -80,7 +80,7 @@ class NodeStatusReporter(Struct):
     disk_error: str = ""
     corrupt_entries: int = 0
     bytes_in: int = 0
-    pulsed_at: int = 0
+    metrics_reported_at: int = 0
     dropped: dict[str, int] = field(default_factory=dict[str, int])
     refusals: dict[str, int] = field(default_factory=dict[str, int])
     """For each message that rejects another cluster's node, the time when it may next be reported.
@@ -98,7 +98,7 @@ class NodeStatusReporter(Struct):
     restarts: int | None = None
 
     def __post_init__(self) -> None:
-        self.operations = RecentIntervals(self.config.observe.pulse_period_us)
+        self.operations = RecentIntervals(self.config.observe.metrics_period_us)
 
     def set_disk_error(
         self, message: str, event: Persisted | PersistRefused | ProcessMeasured
@@ -113,7 +113,7 @@ class NodeStatusReporter(Struct):
     def record_start(self, pid: int, restarts: int | None) -> None:
         self.pid = pid
         self.restarts = restarts
-        self.started_at = self.pulsed_at = self.out.now
+        self.started_at = self.metrics_reported_at = self.out.now
 
     def _has_returned_empty(self) -> bool:
         """Return whether this node has replaced its disk with one that had no keys, unlike a copy."""
@@ -138,7 +138,7 @@ class NodeStatusReporter(Struct):
             self.other_secrets[drop.peer] = self.out.now
         count = self.dropped.get(event.reason, 0) + 1
         self.dropped[event.reason] = count
-        if count <= DROPS_REPORTED_PER_PULSE and (
+        if count <= DROPS_REPORTED_PER_PERIOD and (
             event.reason != "foreign" or self._should_report_rejection(event.detail)
         ):
             self.out.emit(drop)
@@ -292,11 +292,11 @@ class NodeStatusReporter(Struct):
     def emit_metrics(self) -> None:
         """Emit the metrics report for the current interval, and start the next interval."""
         out, sources, measured = self.out, self.sources, self.measured
-        out.set_timer(("pulse",), out.now + self.config.observe.pulse_period_us)
+        out.set_timer(("metrics",), out.now + self.config.observe.metrics_period_us)
         round_trips = sources.members.take_round_trips_us()
         self.operations.add_delays(measured.lag_us, measured.commit_us, round_trips.values())
-        report = PulseReported(
-            interval_us=out.now - self.pulsed_at,
+        report = MetricsReported(
+            interval_us=out.now - self.metrics_reported_at,
             incarnation=sources.members.own_record.incarnation,
             rates=self._take_operation_rates(),
             sent=dict(out.sent),
@@ -332,4 +332,4 @@ class NodeStatusReporter(Struct):
         out.received.clear()
         self.dropped = {}
         out.untraced = out.delivered = out.published = self.bytes_in = 0
-        self.pulsed_at = out.now
+        self.metrics_reported_at = out.now

@@ -89,7 +89,7 @@ class Outbox:
         report.
         """
         self.options_warning = ""
-        """The next value of `PulseReported.options_warning`."""
+        """The next value of `MetricsReported.options_warning`."""
         self.requests = RequestCounter()
         """The responses to clients since the last metrics report."""
         self.piggyback: Callable[[int], tuple[MemberRecord, ...]] = lambda _free_bytes: ()

@@ -23,7 +23,7 @@ from cluster.facts.node import (
     HintStored,
     MasterChosen,
     MemberChanged,
-    PulseReported,
+    MetricsReported,
     SnapshotTaken,
     WritesDiscarded,
 )
@@ -81,7 +81,7 @@ class IncidentFacts:
         if isinstance(payload, HintStored | HintsDelivered):
             self._append_hint_fact(fact, payload)
             return
-        if isinstance(payload, PulseReported):
+        if isinstance(payload, MetricsReported):
             self._reports_until_snapshot -= 1
         elif isinstance(payload, SnapshotTaken):
             self._reports_until_snapshot = self._reports_per_snapshot
@@ -125,7 +125,7 @@ class IncidentFacts:
             self._evicted[kind] = entries.popleft()
         entries.append(_Entry(fact.seq, _encode(fact)))
         self._count += 1
-        if kind is SnapshotTaken and (oldest := self._evicted.get(PulseReported)):
+        if kind is SnapshotTaken and (oldest := self._evicted.get(MetricsReported)):
             self._drop_older_than(oldest.seq)
 
     def _drop_older_than(self, seq: int) -> None:
@@ -144,12 +144,12 @@ class IncidentFacts:
         lost = self._count - len(facts)
         facts += filter(None, self._hint_runs.values())
         for kind, entry in self._evicted.items():
-            if kind not in (PulseReported, SnapshotTaken, HintStored, HintsDelivered):
+            if kind not in (MetricsReported, SnapshotTaken, HintStored, HintsDelivered):
                 facts.append(replace(decode_fact(entry.encoded), payload=FactsLost(lost)))
         facts.sort(key=lambda fact: (fact.seq, isinstance(fact.payload, SnapshotTaken), fact.hlc))
-        if PulseReported not in self._evicted:
+        if MetricsReported not in self._evicted:
             return facts
-        last = decode_fact(self._evicted[PulseReported].encoded)
+        last = decode_fact(self._evicted[MetricsReported].encoded)
         snapshots = (f for f in facts if isinstance(f.payload, SnapshotTaken) and f.seq >= last.seq)
         if (first := next(snapshots, None)) is not None:
             last, kept = first, facts[facts.index(first) :]

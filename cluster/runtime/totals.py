@@ -17,8 +17,8 @@ from cluster.facts.node import (
     MemberChanged,
     MessageReceived,
     MessageSent,
+    MetricsReported,
     PersistFailed,
-    PulseReported,
     ReadRepaired,
     StallNoticed,
     SuspicionRaised,
@@ -34,7 +34,7 @@ CountedEvent = Literal[
 class NodeTotals(Struct):
     """Cumulative counters since the node started. Pass each of the node's facts to `apply_fact`."""
 
-    pulse: PulseReported | None = None
+    metrics_report: MetricsReported | None = None
     """The most recent periodic report."""
     operations: Counter[str] = field(default_factory=Counter[str])
     """Number of operations by kind: "get" for reads, and "put" for anything that changes a key."""
@@ -61,8 +61,8 @@ class NodeTotals(Struct):
         if type(payload) is MessageSent or type(payload) is MessageReceived:
             return  # These are the most frequent facts, so skip the comparisons below.
         match payload:
-            case PulseReported() as pulse:
-                self._add_metrics_report(pulse)
+            case MetricsReported() as metrics_report:
+                self._add_metrics_report(metrics_report)
             case MemberChanged(record=record):
                 self.state_changes[record.state.label] += 1
             case SuspicionRaised():
@@ -80,8 +80,8 @@ class NodeTotals(Struct):
             case _:
                 pass
 
-    def _add_metrics_report(self, report: PulseReported) -> None:
-        self.pulse = report
+    def _add_metrics_report(self, report: MetricsReported) -> None:
+        self.metrics_report = report
         rates = report.rates
         self.operations.update(put=rates.puts, get=rates.gets)
         self.failed += rates.failed

@@ -90,11 +90,11 @@ class Host:
         self.unsent: list[Send] = []
         self.open_requests: set[RequestId] = set()
         self.lag_us = 0
-        """Maximum timer delay since the last pulse."""
+        """Maximum timer delay since the last metrics report."""
         self.latest_commit_us = 0
         """Duration of the latest finished commit. As in `CommitTimer`, it counts while the next one runs."""
         self.commit_us = 0
-        """Duration of the latest disk commit that ended since the last pulse."""
+        """Duration of the latest disk commit that ended since the last metrics report."""
         self.commit_began_at = 0
         """Start time of the running disk commit, or 0 if there is none."""
         self.bytes_out = 0

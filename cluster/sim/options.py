@@ -268,9 +268,9 @@ class SimOptions(Struct, frozen=True):
             data=data,
             architecture=self.architecture,
             rooms=self.rooms.config(DEMO.rooms),
-            # Tracing each message would cost more than sending it, and the pulses report the
+            # Tracing each message would cost more than sending it, and the metrics reports report the
             # totals.
-            observe=ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0),
+            observe=ObserveConfig(metrics_period_us=SECOND, traced_messages_per_s=0),
         )
 
     def _format_load(self) -> str:

@@ -1,6 +1,6 @@
 """The figures that a node reports about itself, and that the view keeps as they are.
 
-`SnapshotTaken`, `PulseReported` and `NodeView` each carry one `ReportedFigures`, so a new figure needs
+`SnapshotTaken`, `MetricsReported` and `NodeView` each carry one `ReportedFigures`, so a new figure needs
 no edit of the facts, the fold or the view. Their other fields have fixed positions in stored formats.
 docs/contributing/extending.md lists the steps to add a figure.
 """

@@ -35,7 +35,7 @@ ENTRIES_MAX: Final = 128
 
 
 class Report(Protocol):
-    """The fields of `PulseReported` that the record needs."""
+    """The fields of `MetricsReported` that the record needs."""
 
     @property
     def interval_us(self) -> int: ...

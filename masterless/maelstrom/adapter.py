@@ -73,7 +73,7 @@ def make_node_config(replicas: int, flush_ms: int) -> Config:
         ring=RingConfig(partitions=PARTITIONS, replicas=replicas, settle_us=150 * MS),
         data=DataConfig(read_quorum=1, write_quorum=1, hint_retry_us=SECOND),
         spread=replace(LAN.spread, flush_period_us=flush_ms * MS),
-        observe=ObserveConfig(pulse_period_us=10 * SECOND),
+        observe=ObserveConfig(metrics_period_us=10 * SECOND),
         cluster="maelstrom",
     )
 

@@ -15,10 +15,10 @@ from cluster.facts.node import (
     HintsDelivered,
     HintStored,
     MemberChanged,
+    MetricsReported,
     NameLost,
     NameWon,
     PartitionFilled,
-    PulseReported,
     RingChanged,
     RoomExited,
     RoomMoved,
@@ -107,7 +107,7 @@ class FactStatistics:
         self.lag_us = 0
         self.sent: Counter[str] = Counter()
         """Number of messages sent, by kind, from the nodes' periodic reports."""
-        self.pulses_us: Counter[NodeId] = Counter()
+        self.reported_us: Counter[NodeId] = Counter()
         """Microseconds covered by each node's periodic reports."""
         self.load: WorkloadCounted | None = None
         self.attempts = self.successes = 0
@@ -155,10 +155,10 @@ class FactStatistics:
             case SuspicionRefuted():
                 self._keep_first_fact(self.refutations, fact.node, fact)
                 self._increment("refutations", fact)
-            case PulseReported() as pulse:
-                self.lag_us = max(self.lag_us, pulse.lag_us)
-                self.sent.update(pulse.sent)
-                self.pulses_us[fact.node] += pulse.interval_us
+            case MetricsReported() as metrics_report:
+                self.lag_us = max(self.lag_us, metrics_report.lag_us)
+                self.sent.update(metrics_report.sent)
+                self.reported_us[fact.node] += metrics_report.interval_us
             case WorkloadCounted() as load:
                 self._count_workload(load)
             case ProcessObserved(state="paused" | "gone"):

@@ -475,7 +475,7 @@ def ring_change_count(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredVal
 
 
 def messages_per_node(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
-    spans = evidence.since.pulses_us
+    spans = evidence.since.reported_us
     covered_us = sum(spans.values())
     if not covered_us:
         return UNKNOWN
@@ -483,7 +483,9 @@ def messages_per_node(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredVal
 
 
 def event_loop_lag(evidence: ClusterStats, _args: MeasureArgs) -> MeasuredValue:
-    return _measured_or_unknown(evidence.since.lag_us / 1e3, len(evidence.since.pulses_us), "nodes")
+    return _measured_or_unknown(
+        evidence.since.lag_us / 1e3, len(evidence.since.reported_us), "nodes"
+    )
 
 
 # --- processes: nodes, masters, rooms --------------------------------------------------------------

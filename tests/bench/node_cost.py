@@ -21,7 +21,7 @@ from pathlib import Path
 from time import monotonic
 
 from cluster.config import ProfileName
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.processes import ANY_PORT, NodeLaunchOptions, start_node
@@ -138,10 +138,13 @@ async def bytes_per_s(window: Address, seconds: float) -> float:
         sent = elapsed_us = 0
         async for facts in client.stream_facts((fact.epoch, 0)):
             for each in facts:
-                pulse = each.payload
-                if isinstance(pulse, PulseReported) and each.at > fact.at - seconds * 1e6:
-                    sent += pulse.bytes_out
-                    elapsed_us += pulse.interval_us
+                metrics_report = each.payload
+                if (
+                    isinstance(metrics_report, MetricsReported)
+                    and each.at > fact.at - seconds * 1e6
+                ):
+                    sent += metrics_report.bytes_out
+                    elapsed_us += metrics_report.interval_us
             if facts[-1].seq >= fact.seq:
                 break
     return sent / max(1, elapsed_us) * 1_000

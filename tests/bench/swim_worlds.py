@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from cluster.config import LAN, MS, SECOND, Config, MembershipConfig, ObserveConfig
 from cluster.facts.envelope import Fact
-from cluster.facts.node import MemberChanged, PulseReported, SuspicionRaised
+from cluster.facts.node import MemberChanged, MetricsReported, SuspicionRaised
 from cluster.node.node import Node
 from cluster.protocol.inputs import PacketReceived
 from cluster.protocol.messages import PROTOCOL, Gossip, Packet
@@ -32,7 +32,7 @@ AWAKE_AGAIN_US: Final = 1_000_000 * SECOND
 """A value of `stall_us` that is never reached. It disables pause detection, which the protocols in
 the papers don't have.
 """
-QUIET: Final = ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0)
+QUIET: Final = ObserveConfig(metrics_period_us=SECOND, traced_messages_per_s=0)
 
 
 def lan(**changes: object) -> Config:
@@ -184,7 +184,7 @@ def load(members: int, seed: int, seconds: int) -> Load:
     sent: Counter[NodeId] = Counter()
 
     def watch(fact: Fact) -> None:
-        if isinstance(fact.payload, PulseReported):
+        if isinstance(fact.payload, MetricsReported):
             reported = fact.payload.sent
             sent[fact.node] += sum(reported.values()) - reported.get("pushpull", 0)
 
@@ -269,7 +269,7 @@ def accusations(stress: Stress, config: Config, seed: int) -> Accusations:
 
     def watch(fact: Fact) -> None:
         payload = fact.payload
-        if isinstance(payload, PulseReported):
+        if isinstance(payload, MetricsReported):
             counts["sent"] += sum(payload.sent.values())
         elif isinstance(payload, MemberChanged) and _wrongly_dead(payload.record, sick):
             counts["all"] += 1

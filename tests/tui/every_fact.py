@@ -23,6 +23,7 @@ from cluster.facts.node import (
     MessageReceived,
     MessageSent,
     MessagesMissed,
+    MetricsReported,
     NameFenced,
     NameLost,
     NameRegistered,
@@ -39,7 +40,6 @@ from cluster.facts.node import (
     PipelineStarted,
     PipelineStopped,
     ProbeMissed,
-    PulseReported,
     ReadRepaired,
     ReapingWaited,
     RecordCorrupted,
@@ -141,7 +141,7 @@ EVERY: list[Payload] = [
         N1, 0, "demo", 1, Address("h:1"), Address("h:2"), START, 2, 2, (), table((N1, N2)), 1,
         (3,), (), (), False, link_faults={"loss": START}, held_timers=("removal",), hold_expired_at=START,
     ),
-    PulseReported(
+    MetricsReported(
         250_000, 0, OperationRates(), {}, {}, {}, 1, 1, 0, 1, 0, (HintCount(N2, 3, START),), {N2: START}, "v",
         "r", 1, 1, held_timers=("removal",), hold_expired_at=START,
     ),

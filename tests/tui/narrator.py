@@ -22,8 +22,8 @@ from cluster.facts.node import (
     MemberChanged,
     MessageReceived,
     MessageSent,
+    MetricsReported,
     NodeStarted,
-    PulseReported,
     RingChanged,
     SnapshotTaken,
     SuspicionEvidence,
@@ -292,13 +292,13 @@ class Teller:
         for at in range(since, until, period):
             for index, node in enumerate(self.names):
                 if node not in self.down and self.epoch[node]:
-                    self.pulse(node, at + index * 7 * MS, period)
+                    self.metrics_report(node, at + index * 7 * MS, period)
             for index in range(self.chatter):
                 self._chatter(at + 12 * MS + index * 236 * MS // self.chatter)
             if at % (500 * MS) == 0:
                 self._count(at + 3 * MS)
 
-    def pulse(self, node: NodeId, at: int, period: int) -> None:
+    def metrics_report(self, node: NodeId, at: int, period: int) -> None:
         """Add one periodic report of a node's metrics."""
         up = len(self.names) - len(self.down)
         waiting = bool(self.down) and not self._settled(at)
@@ -309,7 +309,7 @@ class Teller:
         rows = sorted([*rows, (node, self.epoch[node], self.incarnation[node], ALIVE)])
         digest = hashlib.blake2b(repr(rows).encode(), digest_size=4).hexdigest()
         last = {n: self.random.randrange(5, 140) * MS for n in beliefs}
-        payload = PulseReported(
+        payload = MetricsReported(
             interval_us=period,
             incarnation=self.incarnation[node],
             rates=OperationRates(

@@ -14,11 +14,11 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import (
     FaultHealed,
     FaultInjected,
+    MetricsReported,
     NameFenced,
     NameLost,
     NameRegistered,
     NameWon,
-    PulseReported,
     RoomExited,
     RoomMoveBegan,
     RoomMoved,
@@ -108,11 +108,11 @@ class Landlord(Teller):
             at = since + (until - since) * index // max(1, len(orphans) - 1)
             self.run(room, self.home(room, (node,)), at, "died", 60 * MS)
 
-    def pulse(self, node: NodeId, at: int, period: int) -> None:
+    def metrics_report(self, node: NodeId, at: int, period: int) -> None:
         """Add a periodic report that includes the node's room counters."""
-        super().pulse(node, at, period)
+        super().metrics_report(node, at, period)
         report = self.facts[-1]
-        assert isinstance(report.payload, PulseReported)
+        assert isinstance(report.payload, MetricsReported)
         count = len(self.held_by(node))
         tally = RoomCounts(count, queued=3, longest=2, answered=2 * count, checkpoints=count)
         if not count:

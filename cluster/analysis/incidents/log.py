@@ -51,8 +51,8 @@ from cluster.analysis.incidents.stranded import with_unavailable_partitions
 from cluster.config import INTERACTIVE
 from cluster.facts.envelope import Fact
 from cluster.facts.node import (
+    MetricsReported,
     NameWon,
-    PulseReported,
     RingChanged,
     SiblingsKept,
     SnapshotTaken,
@@ -134,7 +134,7 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
         incidents = with_unavailable_partitions(log.incidents, log.cluster, fact.node, payload.ring)
     else:
         incidents = open_incidents(log.incidents, cluster, fact)
-    if isinstance(payload, PulseReported) and payload.held_timers:
+    if isinstance(payload, MetricsReported) and payload.held_timers:
         incidents = tuple(
             _with_held_stage(each, payload.held_timers, fact.at) for each in incidents
         )
@@ -204,7 +204,7 @@ def _advance_open_incidents(
 
 def _is_routine_report(log: IncidentLog, cluster: ObservedCluster, fact: Fact) -> bool:
     """Return whether a fact is a status report without changes, soon after the last evaluation."""
-    if not isinstance(fact.payload, PulseReported):
+    if not isinstance(fact.payload, MetricsReported):
         return False
     if fact.at >= log.looked + REEVALUATE_INTERVAL_US:
         return False

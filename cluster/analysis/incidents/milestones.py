@@ -15,8 +15,8 @@ from cluster.facts.envelope import Fact, FactId
 from cluster.facts.node import (
     FaultInjected,
     HintStored,
+    MetricsReported,
     ProbeMissed,
-    PulseReported,
     SuspicionConfirmed,
 )
 from cluster.values.members import NodeId
@@ -32,7 +32,7 @@ def with_updated_milestones(incident: Incident, cluster: ObservedCluster, fact: 
     payload = fact.payload
     incident = _record_fault(incident, cluster)
     match payload:
-        case PulseReported():
+        case MetricsReported():
             return _record_first_hint_time(incident, fact, payload)
         case HintStored() if payload.target == incident.subject:
             return _record_milestone(incident, "fallback write", fact.at, fact.id, fact.causes)
@@ -75,7 +75,7 @@ def _record_missed_probes(incident: Incident, cluster: ObservedCluster) -> Incid
     return incident
 
 
-def _record_first_hint_time(incident: Incident, fact: Fact, metrics: PulseReported) -> Incident:
+def _record_first_hint_time(incident: Incident, fact: Fact, metrics: MetricsReported) -> Incident:
     """Record in the incident when the first write for the failed member was stored on a fallback
     node.
 

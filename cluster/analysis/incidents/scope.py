@@ -22,8 +22,8 @@ from cluster.facts.node import (
     HintsDelivered,
     HintStored,
     MemberChanged,
+    MetricsReported,
     ProbeMissed,
-    PulseReported,
     SuspicionConfirmed,
     SuspicionRaised,
 )
@@ -82,7 +82,7 @@ def affected_incidents(
             return AffectedIncidents(subjects=frozenset((subject, fact.node)), before=at)
         case ProbeMissed(target=target) | HintStored(target=target) | HintsDelivered(target=target):
             return AffectedIncidents(subjects=frozenset((target, fact.node)), before=at)
-        case PulseReported(hints=hints) if _same_recovery_progress(old, new):
+        case MetricsReported(hints=hints) if _same_recovery_progress(old, new):
             views = _count_distinct_member_lists(after)
             same = old.view == new.view or (
                 views > 1 and _count_distinct_member_lists(before) == views

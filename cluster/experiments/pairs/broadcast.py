@@ -22,7 +22,7 @@ from cluster.experiments.pairs.model import (
     in_seconds,
 )
 from cluster.facts.envelope import Fact
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.protocol.effects import DeliverToListeners
 from cluster.protocol.inputs import (
     PublishCommand,
@@ -46,7 +46,7 @@ SUBSCRIBERS_PER_NODE: Final = 60
 """Number of subscribers on each node."""
 TOPIC: Final = "show"
 PAYLOAD: Final = b"question 7: " + b"x" * 500
-PULSE_US: Final = 250 * MS
+METRICS_PERIOD_US: Final = 250 * MS
 MESSAGES: Final = ("deliver", "spread")
 """Names of the message types that carry a broadcast to one subscriber and to a whole node."""
 
@@ -113,7 +113,7 @@ def _cost_metrics(cost: BroadcastCost) -> tuple[Metric, ...]:
 def _measure_broadcast(
     run: ExperimentRun, variant: DesignVariant, subscribers_per_node: int
 ) -> BroadcastCost:
-    observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
+    observe = ObserveConfig(metrics_period_us=METRICS_PERIOD_US, traced_messages_per_s=0)
     cluster = ExperimentCluster(run, variant, NODES, replace(QUIET, observe=observe))
     for name in cluster.expected:
         cluster.send_or_raise(name, SetListenerCountCommand(TOPIC, subscribers_per_node))
@@ -125,7 +125,7 @@ def _measure_broadcast(
     deliveries = 0
 
     def on_fact(fact: Fact) -> None:
-        if isinstance(fact.payload, PulseReported):
+        if isinstance(fact.payload, MetricsReported):
             wire = sum(fact.payload.sent.get(kind, 0) for kind in MESSAGES)
             sent[fact.node] = sent.get(fact.node, 0) + wire
 
@@ -144,7 +144,7 @@ def _measure_broadcast(
     cluster.send_or_raise(publisher, command)
     description = "one message per subscriber" if per_subscriber else "one message per node"
     cluster.log_step(f"{publisher} broadcasts with {description}")
-    cluster.run(2 * SECOND + 2 * PULSE_US)
+    cluster.run(2 * SECOND + 2 * METRICS_PERIOD_US)
     wire = sum(sent.values())
     cluster.log_step(f"{wire} network messages produced {deliveries} deliveries")
     return BroadcastCost(wire, max(sent.values(), default=0), deliveries)

@@ -33,7 +33,9 @@ from cluster.values.members import MemberState, NodeId
 from cluster.values.rooms import Durability
 
 NODES: Final = 5
-QUIET: Final = replace(DEMO, observe=ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0))
+QUIET: Final = replace(
+    DEMO, observe=ObserveConfig(metrics_period_us=SECOND, traced_messages_per_s=0)
+)
 """The demo configuration with message tracing disabled. Metrics reports still contain all totals.
 """
 NEVER_US: Final = 24 * 3_600 * SECOND

@@ -21,7 +21,7 @@ from cluster.experiments.pairs.model import (
     percent,
 )
 from cluster.facts.envelope import Fact
-from cluster.facts.node import PipelineMeasured, PulseReported
+from cluster.facts.node import MetricsReported, PipelineMeasured
 from cluster.protocol.effects import Response
 from cluster.protocol.inputs import StartPipelineCommand
 from cluster.protocol.messages import PutRequest, Refusal
@@ -40,7 +40,7 @@ QUEUE_MAX: Final = 64
 """Capacity of a bounded mailbox or a load-shedding stage, and the maximum demand of a demand-driven
 stage.
 """
-PULSE_US: Final = 50 * MS
+METRICS_PERIOD_US: Final = 50 * MS
 
 # --- pair 5: five times more requests than one process can serve ----------------------------------
 #
@@ -175,7 +175,7 @@ def _queue_metrics(result: OverloadResult) -> tuple[Metric, ...]:
 def _start_cluster(
     run: ExperimentRun, variant: DesignVariant, architecture: ArchitectureConfig
 ) -> ExperimentCluster:
-    observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
+    observe = ObserveConfig(metrics_period_us=METRICS_PERIOD_US, traced_messages_per_s=0)
     config = replace(QUIET, architecture=architecture, observe=observe)
     cluster = ExperimentCluster(run, variant, NODES, config)
     for host in cluster.world.hosts.values():
@@ -236,9 +236,9 @@ def _measure_overload(
             result.late += late
 
     def on_fact(fact: Fact) -> None:
-        pulse = fact.payload
-        if fact.node == "n1" and isinstance(pulse, PulseReported) and world.now <= end:
-            result.queue.append((world.now - began, pulse.queue))
+        metrics_report = fact.payload
+        if fact.node == "n1" and isinstance(metrics_report, MetricsReported) and world.now <= end:
+            result.queue.append((world.now - began, metrics_report.queue))
 
     world.watchers.append(on_fact)
     send_next_request()
@@ -307,7 +307,7 @@ class QueueTimeSeries(Struct, frozen=True):
     way: FlowWay
     arrive_per_s: int
     served_per_s: int
-    pulses: tuple[QueueSample, ...]
+    samples: tuple[QueueSample, ...]
 
 
 class PipelineMetrics(Struct):
@@ -323,17 +323,19 @@ class PipelineMetrics(Struct):
     """
     waiting: int = 0
     """Maximum number of items that waited at the source."""
-    pulses: list[QueueSample] = field(default_factory=list[QueueSample])
+    samples: list[QueueSample] = field(default_factory=list[QueueSample])
 
     def record_sample(self, at_us: int) -> None:
         """Record the current state of the pipeline's queues as a new sample. At most one sample is
         recorded per reporting period.
         """
-        if len(self.last) < STAGES or (self.pulses and at_us - self.pulses[-1].at_us < PULSE_US):
+        if len(self.last) < STAGES or (
+            self.samples and at_us - self.samples[-1].at_us < METRICS_PERIOD_US
+        ):
             return
         source, middle, end = (self.last[index] for index in range(STAGES))
-        latency_us = end.p99_us or (self.pulses[-1].oldest_us if self.pulses else 0)
-        self.pulses.append(
+        latency_us = end.p99_us or (self.samples[-1].oldest_us if self.samples else 0)
+        self.samples.append(
             QueueSample(
                 at_us, source.waiting, middle.queue, self.rejected_count, end.left, latency_us
             )
@@ -386,7 +388,7 @@ def measure_queue_series(seed: int, duration_us: int = LASTING_US) -> tuple[Queu
             way,
             OVERLOAD * SERVED_PER_S,
             SERVED_PER_S,
-            tuple(_measure_overloaded_pipeline(run, way, duration_us).pulses),
+            tuple(_measure_overloaded_pipeline(run, way, duration_us).samples),
         )
         for way in ways
     )
@@ -516,7 +518,7 @@ def _pipeline_spec(strategy: FlowWay, duration_us: int) -> FlowSpec:
 def _measure_overloaded_pipeline(
     run: ExperimentRun, strategy: FlowWay, duration_us: int
 ) -> PipelineMetrics:
-    observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
+    observe = ObserveConfig(metrics_period_us=METRICS_PERIOD_US, traced_messages_per_s=0)
     side = "wrong" if strategy == "unbounded" else "right"
     cluster = ExperimentCluster(run, side, 3, replace(QUIET, observe=observe))
     world, measures = cluster.world, PipelineMetrics()
@@ -543,7 +545,7 @@ def _measure_overloaded_pipeline(
     cluster.log_step(
         f"{strategy}: {OVERLOAD * SERVED_PER_S:,} items/s arrive; the capacity is {SERVED_PER_S:,} items/s"
     )
-    cluster.run(duration_us + PULSE_US)
+    cluster.run(duration_us + METRICS_PERIOD_US)
     backlog_note = (
         f", {measures.last[0].waiting:,} waiting at the source" if measures.last[0].waiting else ""
     )

@@ -127,7 +127,7 @@ class RoomService:
         """The members that were dead or removed at the last check of the placement."""
         self._ticking = False
         self._review_scheduled = False
-        self._pulse_due: int | None = None
+        self._metrics_due: int | None = None
         """Time of the node's next periodic report. If it is overdue, the node has been paused."""
         self.acquirer.on_started = self._on_started
         self.acquirer.on_state_to_hand_off = self._hand_off_stopped_process
@@ -564,11 +564,11 @@ class RoomService:
         """Handle the node's periodic report, which is late if the node has been paused."""
         if self._was_node_paused():
             self.on_node_pause_detected()
-        self._pulse_due = self._out.now + self._out.config.observe.pulse_period_us
+        self._metrics_due = self._out.now + self._out.config.observe.metrics_period_us
 
     def _was_node_paused(self) -> bool:
         """Return whether the node has just resumed, although no timer has reported the pause yet."""
-        due = self._pulse_due
+        due = self._metrics_due
         return due is not None and self._out.now - due > self._config.doubt_us
 
     def _verify_ownership(self, process: RoomProcess) -> None:

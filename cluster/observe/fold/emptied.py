@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from cluster.facts.node import PulseReported, SnapshotTaken
+from cluster.facts.node import MetricsReported, SnapshotTaken
 from cluster.observe.view.model import NodeView
 from cluster.values.members import ALIVE, NodeId
 
@@ -50,7 +50,7 @@ def _own_disk(snapshot: SnapshotTaken) -> tuple[int, int]:
     return 0, 0
 
 
-def is_emptied(node: NodeView, report: PulseReported, nodes: Mapping[NodeId, NodeView]) -> bool:
+def is_emptied(node: NodeView, report: MetricsReported, nodes: Mapping[NodeId, NodeView]) -> bool:
     """Return whether a node lacks the earlier data without knowing it, after a periodic report."""
     if node.lost_partitions:
         return False

@@ -35,6 +35,7 @@ from cluster.facts.node import (
     MessageReceived,
     MessageSent,
     MessagesMissed,
+    MetricsReported,
     NameFenced,
     NameLost,
     NameRegistered,
@@ -51,7 +52,6 @@ from cluster.facts.node import (
     PipelineStarted,
     PipelineStopped,
     ProbeMissed,
-    PulseReported,
     ReadRepaired,
     ReapingWaited,
     RecordCorrupted,
@@ -180,7 +180,7 @@ def _room_handler_entry(
 
 KINDS: Final[dict[type[Struct], FactHandlers]] = dict((
     # Reports of a node about itself
-    _handler_entry(PulseReported, update_node=row.apply_metrics_report, update_view=ViewDraft.on_periodic_report),
+    _handler_entry(MetricsReported, update_node=row.apply_metrics_report, update_view=ViewDraft.on_periodic_report),
     _handler_entry(SnapshotTaken, update_node=row.apply_snapshot, update_view=ViewDraft.on_snapshot),
     _handler_entry(NodeStarted, log_lines.describe_node_start, update_node=row.apply_node_start, update_view=ViewDraft.update_masters),
     _handler_entry(
@@ -424,7 +424,7 @@ def fact_text(fact: Fact) -> str:
         case MessageReceived():
             label = labels_for_message_kind(payload.kind).labels[0]
             return f"receives {label} from {payload.sender} (number {payload.number})"
-        case PulseReported():
+        case MetricsReported():
             return "reports its rates, queue depths and peers"
         case SnapshotTaken():
             return f"reports a snapshot: {len(payload.members)} members, {payload.keys:,} keys"

@@ -24,9 +24,9 @@ from cluster.facts.node import (
     HintStored,
     MemberChanged,
     MessageDropped,
+    MetricsReported,
     NodeStarted,
     PartitionFilled,
-    PulseReported,
     RingChanged,
     SnapshotTaken,
     SuspicionConfirmed,
@@ -86,7 +86,7 @@ def apply_node_start(node: NodeView, fact: Fact, payload: NodeStarted) -> NodeVi
 
 
 def _with_reported_state(
-    node: NodeView, fact: Fact, report: SnapshotTaken | PulseReported
+    node: NodeView, fact: Fact, report: SnapshotTaken | MetricsReported
 ) -> NodeView:
     """Return the row with the fields that both snapshots and periodic reports contain."""
     return replace(
@@ -217,7 +217,7 @@ def apply_dropped_message(node: NodeView, fact: Fact, payload: MessageDropped) -
     return replace(node, other_secrets=dict(latest))
 
 
-def apply_metrics_report(node: NodeView, fact: Fact, payload: PulseReported) -> NodeView:
+def apply_metrics_report(node: NodeView, fact: Fact, payload: MetricsReported) -> NodeView:
     sample = Sample(
         at=fact.at,
         interval_us=payload.interval_us,

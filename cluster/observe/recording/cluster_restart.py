@@ -28,7 +28,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.facts.envelope import Fact
-from cluster.facts.node import MemberChanged, NodeStarted, PulseReported, SnapshotTaken
+from cluster.facts.node import MemberChanged, MetricsReported, NodeStarted, SnapshotTaken
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.recording.failed_requests import JOINING_US
 from cluster.util.grammar import with_verb
@@ -134,7 +134,7 @@ def _read_process(facts: Sequence[Fact], epochs: Mapping[NodeId, int]) -> _Proce
         payload = fact.payload
         if isinstance(payload, NodeStarted):
             process.remembers_start = True
-        elif isinstance(payload, PulseReported):
+        elif isinstance(payload, MetricsReported):
             process.has_met_other_process |= not found.issuperset(payload.last_contact)
         elif isinstance(payload, MemberChanged) and payload.via == "boot":
             process.saved_members.append(payload.record)

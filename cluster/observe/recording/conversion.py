@@ -23,9 +23,9 @@ from cluster.facts.envelope import Fact, Payload
 from cluster.facts.node import (
     FaultInjected,
     MessageDropped,
+    MetricsReported,
     OperationStarted,
     PersistFailed,
-    PulseReported,
     SnapshotTaken,
 )
 from cluster.facts.observer import ServiceObserved
@@ -55,7 +55,7 @@ REFOLDED_FACTS_MAX: Final = 60_000
 """Maximum number of earlier facts that are folded to restore the episodes of a stored view."""
 
 _RECORDER: Final = re.compile(r"masterless (\d{1,9})\.(\d{1,9})")
-_Report = TypeVar("_Report", SnapshotTaken, PulseReported)
+_Report = TypeVar("_Report", SnapshotTaken, MetricsReported)
 
 
 class Conversion:
@@ -70,7 +70,7 @@ class Conversion:
         self._has_text_findings = release < FINDING_FIELDS_SINCE
         self._converters: dict[type, Callable[[Any], Payload]] = {
             SnapshotTaken: _convert_snapshot,
-            PulseReported: _convert_report,
+            MetricsReported: _convert_report,
             PersistFailed: _convert_write_failure,
             MessageDropped: _convert_drop,
             FaultInjected: _convert_fault,

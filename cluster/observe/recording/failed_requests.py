@@ -15,7 +15,7 @@ from msgspec import Struct
 from cluster.analysis.incidents.observed.cluster import ObservedCluster
 from cluster.config import SECOND
 from cluster.facts.envelope import Fact
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.state.nodes.stability import Instability
 from cluster.util.grammar import joined
@@ -68,14 +68,14 @@ class FailureCollector:
         """Take the next facts, and the state of the cluster after them."""
         for fact in facts:
             report = fact.payload
-            if not isinstance(report, PulseReported) or cluster.node(fact.node).external:
+            if not isinstance(report, MetricsReported) or cluster.node(fact.node).external:
                 continue
             self._follow_start(fact, report, cluster)
             if failed := _count_failures(report):
                 began, code = fact.at - report.interval_us, _leading_code(report)
                 self.reports.append(FailureReport(fact.at, began, fact.node, failed, code))
 
-    def _follow_start(self, fact: Fact, report: PulseReported, cluster: ObservedCluster) -> None:
+    def _follow_start(self, fact: Fact, report: MetricsReported, cluster: ObservedCluster) -> None:
         """Extend the cluster's start for each new member, until the cluster has served requests and
         its members have stopped arriving.
         """
@@ -118,7 +118,7 @@ def grouped_by_calms(reports: Iterable[FailureReport]) -> list[list[FailureRepor
     return groups
 
 
-def _count_failures(report: PulseReported) -> int:
+def _count_failures(report: MetricsReported) -> int:
     """Count the valid reads, writes, room calls and topic requests that failed in an interval."""
     failed = report.rates.key_requests.failed
     for service, error_class, count in report.rates.errors:
@@ -127,7 +127,7 @@ def _count_failures(report: PulseReported) -> int:
     return failed
 
 
-def _leading_code(report: PulseReported) -> str:
+def _leading_code(report: MetricsReported) -> str:
     """Return the most frequent of the errors that occurred in the report's own interval."""
     errors = [error for error in report.recent.errors if not error.is_invalid]
     since = max((error.last_at for error in errors), default=0) - report.interval_us

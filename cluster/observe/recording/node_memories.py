@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.config import SECOND
 from cluster.facts.envelope import Fact
-from cluster.facts.node import FactsLost, NodeStarted, PulseReported, SnapshotTaken
+from cluster.facts.node import FactsLost, MetricsReported, NodeStarted, SnapshotTaken
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.state.nodes.node_states import node_states
 from cluster.observe.state.system import engine_info
@@ -33,7 +33,7 @@ class NodeMemories:
     def add(self, facts: Iterable[Fact], view: ClusterView, now: int) -> None:
         """Take the next facts, and the view after them."""
         for fact in facts:
-            if isinstance(fact.payload, PulseReported | SnapshotTaken | NodeStarted):
+            if isinstance(fact.payload, MetricsReported | SnapshotTaken | NodeStarted):
                 self._since.setdefault(fact.node, max(fact.at, self._begin_us))
             elif isinstance(fact.payload, FactsLost) and fact.node in view.nodes:
                 self._since[fact.node] = fact.at

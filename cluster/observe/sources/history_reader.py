@@ -13,8 +13,8 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import (
     HintsDelivered,
     HintStored,
+    MetricsReported,
     ProbeMissed,
-    PulseReported,
     SnapshotTaken,
 )
 from cluster.observe.fold.fold import fold
@@ -31,7 +31,7 @@ STRIDE: Final = 6
 """Steps between two checks of a calm past, because a check costs as much as four folded steps. The steps in
 between are checked only if the alarms have changed, so a shorter alarm without an event or an error can be missed.
 """
-_ROUTINE: Final = (PulseReported, SnapshotTaken, HintStored, HintsDelivered, ProbeMissed)
+_ROUTINE: Final = (MetricsReported, SnapshotTaken, HintStored, HintsDelivered, ProbeMissed)
 
 
 class HistoryReader:
@@ -104,7 +104,7 @@ def _steps(facts: Sequence[Fact]) -> Iterator[Sequence[Fact]]:
 
 def _has_errors(fact: Fact) -> bool:
     report = fact.payload
-    if not isinstance(report, PulseReported):
+    if not isinstance(report, MetricsReported):
         return False
     return bool(report.disk_error or report.path_problems or report.rates.key_requests.failed)
 

@@ -23,7 +23,7 @@ from cluster.facts.node import (
     HealthChanged,
     MasterChosen,
     MemberChanged,
-    PulseReported,
+    MetricsReported,
     RingChanged,
     SnapshotTaken,
     SuspicionConfirmed,
@@ -62,7 +62,7 @@ from cluster.values.snapshot import (
     RunningApplication,
 )
 
-PULSE_US: Final = 1_000_000
+METRICS_PERIOD_US: Final = 1_000_000
 """Interval between a node's metrics reports when nothing changes, in microseconds."""
 RESTART_US: Final = 2_000_000
 """Minimum increase in a node's reported start time that counts as a restart, in microseconds."""
@@ -142,7 +142,7 @@ class PollDiffer:
                 row.applications and not self._applications.get(name)
             )
             has_new_role = previous is not None and row.leadership != previous.leadership
-            if interval >= PULSE_US or new or has_new_role:
+            if interval >= METRICS_PERIOD_US or new or has_new_role:
                 facts.append(self._metrics_fact(poll, row, interval))
         # Report nothing until at least one node has responded.
         facts += self._facts_for_unresponsive_nodes(poll, list(poll.silent) if self._rows else [])
@@ -259,7 +259,7 @@ class PollDiffer:
             facts += [self._make_fact(name, poll.at, change) for change in changes]
         # Report these now instead of in the next periodic report.
         if node.extras or node.round_trips:
-            facts.append(self._metrics_fact(poll, node, PULSE_US))
+            facts.append(self._metrics_fact(poll, node, METRICS_PERIOD_US))
         self._last_metrics_at[name] = poll.at
         return facts
 
@@ -323,7 +323,7 @@ class PollDiffer:
             self._processes[node.name] = node.processes
         same_applications = self._applications.get(node.name, ()) is node.applications
         self._applications[node.name] = node.applications
-        pulse = PulseReported(
+        metrics_report = MetricsReported(
             interval_us=interval_us,
             incarnation=self.incarnation(node.name),
             rates=OperationRates(gets=round(node.operations_per_s * interval_us / 1e6)),
@@ -347,7 +347,7 @@ class PollDiffer:
             processes=() if same_processes else node.processes,
             applications=() if same_applications else sanitize_applications(node.applications),
         )
-        return self._make_fact(node.name, poll.at, pulse)
+        return self._make_fact(node.name, poll.at, metrics_report)
 
     # --- incarnations and epochs -----------------------------------------------------------------
 

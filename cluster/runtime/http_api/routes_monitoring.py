@@ -210,7 +210,7 @@ class NodeMetrics:
     def _status_metrics(self) -> Iterator[Metric]:
         from prometheus_client.core import GaugeMetricFamily
 
-        state, pulse = self._state, self._totals.pulse
+        state, metrics_report = self._state, self._totals.metrics_report
         identity: dict[str, str] = {
             "node": state.name,
             "cluster": self._cluster,
@@ -249,8 +249,8 @@ class NodeMetrics:
             "Lifeguard local health score. 0 is healthy, and higher values slow down failure "
             "detection."
         )
-        yield _gauge("health_score", help_text, pulse.health if pulse else 0)
-        lag = pulse.lag_us / 1e6 if pulse else 0
+        yield _gauge("health_score", help_text, metrics_report.health if metrics_report else 0)
+        lag = metrics_report.lag_us / 1e6 if metrics_report else 0
         yield _gauge(
             "event_loop_lag_seconds", "Largest timer delay in the last reporting interval.", lag
         )
@@ -299,8 +299,8 @@ class NodeMetrics:
         states = [room.state for room in self._state.rooms]
         rooms = {state: states.count(state) for state in get_args(RoomState)}
         yield _gauge("rooms", "Number of rooms on this node in each state.", rooms, "state")
-        pulse = self._totals.pulse
-        subscribers = pulse.topics.subscribers if pulse else 0
+        metrics_report = self._totals.metrics_report
+        subscribers = metrics_report.topics.subscribers if metrics_report else 0
         yield _gauge("topic_subscribers", "Number of topic subscribers on this node.", subscribers)
 
     def _request_error_metric(self) -> Metric:
@@ -353,7 +353,7 @@ class NodeMetrics:
         yield _counter("member_changes", help_text, totals.state_changes, "state")
         for event, help_text in EVENTS.items():
             yield _counter(event, help_text, totals.events[event])
-        damaged = totals.pulse.corrupt_entries if totals.pulse else 0
+        damaged = totals.metrics_report.corrupt_entries if totals.metrics_report else 0
         yield _counter(
             "disk_damaged", "Corrupt records and hints that were read from disk.", damaged
         )

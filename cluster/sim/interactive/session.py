@@ -40,7 +40,7 @@ from cluster.facts.node import (
     MemberChanged,
     MessageReceived,
     MessageSent,
-    PulseReported,
+    MetricsReported,
 )
 from cluster.facts.observer import ProcessObserved, WatchSampled
 from cluster.node.node import SAVED_STATE, SavedState
@@ -402,7 +402,7 @@ class InteractiveSim:
         """
         payload, sampled_nodes = fact.payload, self._sampled_nodes
         assert sampled_nodes is not None
-        if isinstance(payload, PulseReported):
+        if isinstance(payload, MetricsReported):
             self._views[fact.node] = payload.view
         if isinstance(payload, ProcessObserved):
             # Omit only the initial start of a node that is not sampled.
@@ -450,7 +450,7 @@ def config_for_cluster(
     profile = PROFILES[profile_name] if profile_name else DEMO if size < LARGE else LAN
     partitions = partitions or next(count for largest, count in PARTITIONS if size <= largest)
     observe = ObserveConfig(
-        pulse_period_us=250 * MS if size <= 20 else SECOND,
+        metrics_period_us=250 * MS if size <= 20 else SECOND,
         traced_messages_per_s=max(2, TRACED_PER_S // size),
     )
     founders = tuple(node_names(size)) if kind != "masterless" else ()

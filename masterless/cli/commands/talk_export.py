@@ -171,7 +171,7 @@ class ScreenshotCollector:
             shown = (self.film[WAVES.index(diagram.subject)],) if diagram.subject else self.film
             return sum(map(playback_length_us, shown)) - PAUSE_US
         if diagram.kind == FLOOD:
-            return max((c.pulses[-1].at_us for c in self.flood), default=0) * SLOW_MOTION_FACTOR
+            return max((c.samples[-1].at_us for c in self.flood), default=0) * SLOW_MOTION_FACTOR
         return QUIZ_US
 
 

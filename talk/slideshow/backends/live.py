@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from cluster.config import HeldTimer, ProfileName, TimeUs
 from cluster.facts.envelope import Fact
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.lab.demo import Demo, DemoOptions
 from cluster.lab.lab_facts import LabError
 from cluster.lab.quiz_load import WorkloadOptions
@@ -232,7 +232,7 @@ class LiveBackend:
         self._facts.append(fact)
         payload = fact.payload
         # Ignore very large values, because a paused node reports its whole pause as lag.
-        if isinstance(payload, PulseReported) and payload.lag_us < 4 * LAG_DOUBLING_US:
+        if isinstance(payload, MetricsReported) and payload.lag_us < 4 * LAG_DOUBLING_US:
             self._lag_us = max(self._lag_us, float(payload.lag_us))
 
     async def _measure_event_loop_lag(self) -> None:

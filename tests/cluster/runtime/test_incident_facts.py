@@ -14,8 +14,8 @@ from cluster.facts.node import (
     HintStored,
     MasterChosen,
     MessageSent,
+    MetricsReported,
     PartitionFilled,
-    PulseReported,
     SnapshotTaken,
 )
 from cluster.runtime.incident_facts import IncidentFacts
@@ -47,7 +47,7 @@ class Node:
     def report(self, count: int = 1) -> None:
         for _ in range(count):
             self.now += SECOND
-            self.emit(sample(PulseReported))
+            self.emit(sample(MetricsReported))
             if self.history.needs_snapshot:
                 snapshot = Fact(N1, 5, self.seq, self.now, self.seq, sample(SnapshotTaken))
                 self.history.append(snapshot)
@@ -58,7 +58,7 @@ class Node:
 
 def test_relevant_facts_are_read_back_in_order() -> None:
     node = Node(10)
-    kept = [HintsDelivered(N2, 1, 0), sample(PulseReported), HintsDelivered(N2, 2, 0)]
+    kept = [HintsDelivered(N2, 1, 0), sample(MetricsReported), HintsDelivered(N2, 2, 0)]
     node.emit(MessageSent(1, N1, "ping", 40), *kept)
     assert node.retained() == kept
 
@@ -69,7 +69,7 @@ def test_a_full_history_begins_with_a_marker_and_a_snapshot() -> None:
     for total in range(300, 310):
         node.report(total - node.now // SECOND)
         marker, snapshot, *_ = node.retained()
-        reports = len(node.retained(PulseReported))
+        reports = len(node.retained(MetricsReported))
         assert isinstance(marker, FactsLost)
         assert marker.count > total - reports
         assert isinstance(snapshot, SnapshotTaken)
@@ -79,7 +79,7 @@ def test_a_full_history_begins_with_a_marker_and_a_snapshot() -> None:
 
 @pytest.mark.long
 def test_a_busy_outage_leaves_the_documented_68_minutes() -> None:
-    assert LAN.observe.pulse_period_us == SECOND
+    assert LAN.observe.metrics_period_us == SECOND
     node = Node(LAN.observe.record_facts_max)
     for second in range(70 * 60):
         node.emit(*(HintStored(N2, "k", 50 * second + n) for n in range(50)))
@@ -102,7 +102,7 @@ def test_a_frequent_kind_displaces_only_itself_and_leaves_a_marker() -> None:
     node.emit(HintsDelivered(N2, 1, 0))
     node.report(5)
     node.emit(*100 * [sample(PartitionFilled)])
-    assert len(node.retained(PulseReported)) == 5
+    assert len(node.retained(MetricsReported)) == 5
     assert node.retained(HintsDelivered)
     assert node.retained()[-11:] == [FactsLost(90), *10 * [sample(PartitionFilled)]]
 

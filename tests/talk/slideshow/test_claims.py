@@ -260,8 +260,8 @@ def test_at_claim_is_evaluated_once() -> None:
 
 def test_broken_claim_records_the_fact_that_broke_it() -> None:
     broken = slide_claims(claim("=", 0, "always"))
-    pulse = fact(1, BEGAN, HintStored(N1, "k", 1))
-    broken.evaluate_facts([pulse], VIEW, BEGAN, 1.0)
+    metrics_report = fact(1, BEGAN, HintStored(N1, "k", 1))
+    broken.evaluate_facts([metrics_report], VIEW, BEGAN, 1.0)
     assert broken.judgements[0].state == "held"
     crash = fact(2, BEGAN + SECOND)
     broken.evaluate_facts([crash], VIEW, BEGAN + SECOND, 1.0)

@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.verdict import verdict
 from cluster.observe.polling.poll import Poll, PolledNode, PolledState
@@ -91,7 +91,7 @@ def test_derived_round_trip_is_marked_as_estimated() -> None:
 
 def test_first_poll_includes_engine_specific_metrics() -> None:
     events = facts(0.25)
-    assert sum(isinstance(fact.payload, PulseReported) for fact in events) == len(NAMES)
+    assert sum(isinstance(fact.payload, MetricsReported) for fact in events) == len(NAMES)
     view = fold(ClusterView(), events)
     assert all(each.extras and each.round_trips for each in view.nodes.values())
 

@@ -30,11 +30,11 @@ from cluster.facts.node import (
     HintsDelivered,
     HintStored,
     MemberChanged,
+    MetricsReported,
     NodeStarted,
     NodeStopped,
     PartitionFilled,
     ProbeMissed,
-    PulseReported,
     RingChanged,
     SnapshotTaken,
     SuspicionConfirmed,
@@ -47,7 +47,7 @@ NodeFactPayload = (
     NodeStarted
     | NodeStopped
     | SnapshotTaken
-    | PulseReported
+    | MetricsReported
     | MemberChanged
     | SuspicionRaised
     | SuspicionConfirmed
@@ -80,7 +80,7 @@ def apply_node_fact(
             node = replace(node, started_at=fact.at, elected=elected)
         case NodeStopped():
             node = replace(node, departed=True)
-        case PulseReported():
+        case MetricsReported():
             node = replace(
                 node,
                 last_heard=payload.last_contact,
@@ -118,7 +118,7 @@ def _with_reporting_gaps(node: ObservedNode, fact: Fact) -> ObservedNode:
     """Record the status reports that the node skipped before a fact, or that the observer missed."""
     if node.external:
         return node
-    if isinstance(fact.payload, PulseReported) and not node.reported_at:
+    if isinstance(fact.payload, MetricsReported) and not node.reported_at:
         missed = missed_reports(node.started_at, fact.at, fact.payload.interval_us)
         return replace(node, steps=missed or node.steps)
     if 0 < 2 * node.report_period_us < fact.at - node.at:

@@ -15,9 +15,9 @@ from cluster.facts.node import (
     MasterChosen,
     MemberChanged,
     MessageReceived,
+    MetricsReported,
     PartitionFilled,
     ProbeMissed,
-    PulseReported,
     SuspicionRefuted,
     TermBegan,
     TermEnded,
@@ -37,7 +37,7 @@ from cluster.observe.view.model import informant
 from cluster.values.members import NOBODY, MemberState, NodeId
 
 _MembershipPayload = ProbeMissed | MemberChanged | SuspicionRefuted | DrainEnded
-_DataPayload = TransferFinished | PartitionFilled | TreeCompared | PulseReported
+_DataPayload = TransferFinished | PartitionFilled | TreeCompared | MetricsReported
 _MasterPayload = MasterChosen | TermBegan | TermEnded | WritesDiscarded
 REPORTED_KINDS: Final = frozenset(get_args(_MembershipPayload | _DataPayload | _MasterPayload))
 """The payload types that can become a report."""
@@ -116,7 +116,7 @@ def _membership_reports(fact: Fact, payload: _MembershipPayload, scope: Scope) -
 def _data_reports(fact: Fact, payload: _DataPayload, scope: Scope) -> Iterator[Report]:
     node, at = fact.node, fact.at
     match payload:
-        case PulseReported():
+        case MetricsReported():
             yield from _comparisons(fact, payload, scope)
         case TransferFinished():
             if receives_partitions(scope, fact):
@@ -149,14 +149,14 @@ def receives_partitions(scope: Scope, fact: Fact) -> bool:
     return is_receiver and scope.moves_data(fact.at)
 
 
-def _comparisons(fact: Fact, pulse: PulseReported, scope: Scope) -> Iterator[Report]:
+def _comparisons(fact: Fact, metrics_report: MetricsReported, scope: Scope) -> Iterator[Report]:
     """Yield the comparisons in a periodic report, because those that find nothing have no fact."""
     if scope.incident is None or not scope.returned_at:
         return
     stage = scope.incident.stage("trees clean")
     if not stage.began or 0 < stage.ended < fact.at:
         return
-    for each in pulse.trees:
+    for each in metrics_report.trees:
         if each.shared and each.at > stage.began and scope.connects(fact.node, each.peer):
             yield Report("compared", *_pair(fact.node, each.peer, each.at), count=each.shared)
 

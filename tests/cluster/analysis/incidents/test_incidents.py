@@ -18,10 +18,10 @@ from cluster.facts.node import (
     FaultInjected,
     HintStored,
     MemberChanged,
+    MetricsReported,
     NodeStarted,
     NodeStopped,
     ProbeMissed,
-    PulseReported,
     SnapshotTaken,
 )
 from cluster.facts.observer import ProcessObserved
@@ -181,7 +181,7 @@ def test_trees_are_clean_once_all_replica_pairs_are_compared_and_equal() -> None
 @cache
 def incident_with_differing_replica() -> Incident:
     def unlike(fact: Fact) -> Fact:
-        if not isinstance(fact.payload, PulseReported) or fact.node != "n1":
+        if not isinstance(fact.payload, MetricsReported) or fact.node != "n1":
             return fact
         trees = tuple(
             replace(like, differing=3) if like.peer == N4 else like for like in fact.payload.trees
@@ -314,7 +314,7 @@ def test_one_view_stage_of_a_returned_member_excludes_its_downtime(
             )
             teller.believe(N4, returned + 140 * MS, teller.member_record(node, ALIVE), "boot")
             if node == "n1":
-                teller.pulse(node, returned + 20 * MS, 250 * MS)
+                teller.metrics_report(node, returned + 20 * MS, 250 * MS)
         teller.beat(returned + 250 * MS, returned + 5 * SECOND)
 
     incident = only(lively(build_facts))

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.values.link_evidence import CONTACT_US, LinkEvidence
 from tests.tui.rooms_story import settled
 from tests.tui.story import N4, START
@@ -21,7 +21,7 @@ def test_probe_counts_as_lost_only_if_its_target_is_heard_from_soon_afterwards(
     heard_after_us: int, *, is_lost: bool
 ) -> None:
     payloads = (fact.payload for fact in settled(1).sorted())
-    report = next(each for each in payloads if isinstance(each, PulseReported))
+    report = next(each for each in payloads if isinstance(each, MetricsReported))
     heard_at = START + heard_after_us
     evidence = LinkEvidence().after_missed_probe(N4, START)
     evidence = evidence.after_report(

@@ -59,7 +59,7 @@ class Storm:
             DEMO,
             architecture=architecture,
             ring=replace(DEMO.ring, partitions=8),
-            observe=ObserveConfig(pulse_period_us=5 * SECOND, traced_messages_per_s=0),
+            observe=ObserveConfig(metrics_period_us=5 * SECOND, traced_messages_per_s=0),
         )
         self.world = World(self.seed, config, options.conditions)
         self.world.watchers.append(self._witness)

@@ -12,7 +12,7 @@ import pytest
 
 from cluster.config import DEMO
 from cluster.facts.envelope import Fact
-from cluster.facts.node import PulseReported, RoomExited, RoomMoveBegan, SnapshotTaken
+from cluster.facts.node import MetricsReported, RoomExited, RoomMoveBegan, SnapshotTaken
 from cluster.node.rooms.execution import WorkerBehaviour, execute_in_process
 from cluster.node.rooms.json_room import (
     CallbackTimeoutError,
@@ -349,7 +349,7 @@ def test_a_node_reports_the_rooms_whose_kind_it_lacks() -> None:
     show.world.run(5)
     expected = RoomCode("", ("quiz",), ("scripted",), ("r",), 1, awaited=())
     assert room_code(show, home) == expected
-    assert show.world.told(PulseReported, home)[-1].room_code == expected
+    assert show.world.told(MetricsReported, home)[-1].room_code == expected
     assert [row.error for row in show.world.node(home).rooms.status_rows()] == ["unknown behaviour"]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import MS, SpreadConfig
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.protocol.effects import DeliverToListeners, PerSubscriberPublishResult
 from cluster.protocol.inputs import (
     PublishCommand,
@@ -29,7 +29,9 @@ def subscribed(world: World, *counts: int) -> None:
 def delivery_counts(world: World) -> list[int]:
     """Return the number of deliveries to subscribers that each node has reported."""
     return [
-        sum(pulse.delivered for pulse in world.told(PulseReported, by=host.name))
+        sum(
+            metrics_report.delivered for metrics_report in world.told(MetricsReported, by=host.name)
+        )
         for host in world.hosts.values()
     ]
 
@@ -141,8 +143,8 @@ def test_listeners_and_counted_subscribers_add_up() -> None:
     world.run(1)
     assert delivery_counts(world) == [0, 7]
     assert len(given(world, "n2")) == 1
-    pulse = world.told(PulseReported, by="n2")[-1]
-    assert (pulse.topics.topics, pulse.topics.subscribers) == (1, 7)
+    metrics_report = world.told(MetricsReported, by="n2")[-1]
+    assert (metrics_report.topics.topics, metrics_report.topics.subscribers) == (1, 7)
     assert world.call("n2", SetListenerCountCommand("news", 0)) is None
     publish(world, "n1", "nobody listens")
     world.run(1)

@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.facts.envelope import Fact, Payload
-from cluster.facts.node import PulseReported, TopicDelivered, TopicPublished
+from cluster.facts.node import MetricsReported, TopicDelivered, TopicPublished
 from cluster.observe.fold.fold import fold
 from cluster.observe.view.model import BROADCASTS_MAX, TOPICS_SEEN_MAX, Broadcast, ClusterView
 from cluster.values.members import NodeId
@@ -138,11 +138,11 @@ def test_only_repaired_deliveries_are_logged_with_a_rate_limit() -> None:
 
 def test_node_row_has_the_topic_counts_of_its_last_pulse() -> None:
     tally = TopicCounts(2, 61, 5, 3)
-    pulse = PulseReported(
+    metrics_report = MetricsReported(
         250_000, 0, OperationRates(), {}, {}, {}, 0, 0, 0, 0, 0, (), {}, "", "", 0, 0, topics=tally
     )
     builder = FactBuilder()
-    builder.say(N2, pulse)
+    builder.say(N2, metrics_report)
     assert builder.view().nodes[N2].topics == tally
 
 

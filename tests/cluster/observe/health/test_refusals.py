@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.lab.quiz_load import WorkloadHistory
 from cluster.observe.details.node_detail import summarize_node
 from cluster.observe.fold.fold import fold
@@ -61,7 +61,7 @@ def test_node_stays_refusing_while_it_reports_a_full_disk() -> None:
     view = disks_full("n3", until=END - 8 * SECOND)
     assert node_state(view, NodeId("n3"), END).word == "alive"
     n3 = view.nodes[NodeId("n3")]
-    pulse = PulseReported(
+    metrics_report = MetricsReported(
         250 * MS,
         0,
         OperationRates(),
@@ -83,7 +83,7 @@ def test_node_stays_refusing_while_it_reports_a_full_disk() -> None:
         disk_full=True,
         disk_cause=FULL_CAUSE,
     )
-    view = fold(view, [Fact(n3.name, n3.epoch, 1_000_000, END, END, pulse)])
+    view = fold(view, [Fact(n3.name, n3.epoch, 1_000_000, END, END, metrics_report)])
     assert node_state(view, NodeId("n3"), END).word == "refusing"
     assert shown(verdict(view, END))[0] == "copies-missing/refusing"
 

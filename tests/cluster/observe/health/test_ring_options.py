@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, ArchitectureConfig, apply_architecture_quorums
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import assess_health
 from cluster.observe.state.masters import architecture_of
@@ -47,7 +47,7 @@ def test_status_and_log_name_the_option_until_the_node_is_restarted(changes, opt
     assert not report.effect.outcomes
     assert architecture_of(cluster.view_from(Vantage("all"))) == "masterless"
     assert _exporting_nodes(cluster) == {"n1", "n2", "n3", "n4"}
-    reports = [each for each in cluster._facts if isinstance(each.payload, PulseReported)]
+    reports = [each for each in cluster._facts if isinstance(each.payload, MetricsReported)]
     assert {each.node for each in reports if option in each.payload.options_warning} > {"n4"}
 
     host.config = None

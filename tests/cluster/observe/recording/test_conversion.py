@@ -16,9 +16,9 @@ from cluster.facts.envelope import Fact, Payload
 from cluster.facts.node import (
     FaultInjected,
     MessageDropped,
+    MetricsReported,
     OperationStarted,
     PersistFailed,
-    PulseReported,
 )
 from cluster.facts.observer import ServiceObserved
 from cluster.facts.pack import CODEC, pack_facts
@@ -95,10 +95,10 @@ def reports() -> list[Any]:
     """Return a snapshot and a periodic report."""
     with Recording(SAMPLES / "72649a08" / "killed-n3.rec") as recording:
         payloads = [fact.payload for fact in recording.facts_between(0, recording.count)]
-    pulse = next(each for each in payloads if isinstance(each, PulseReported))
+    metrics_report = next(each for each in payloads if isinstance(each, MetricsReported))
     snapshot = World(1).call("n1", SnapshotQuery())
     assert isinstance(snapshot, Fact)
-    return [snapshot.payload, pulse]
+    return [snapshot.payload, metrics_report]
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from contextlib import aclosing, suppress
 
 import msgspec
 
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.observe.fold.fold import fold
 from cluster.observe.sources.live import ClockUs, LiveSource, NodeConnection
 from cluster.observe.sources.polled import SETTLED_S, read_cluster, watch_cluster
@@ -59,7 +59,7 @@ async def take_cluster_snapshot(
             await wait_for_facts(source, min(remaining_s, 0.1))
             facts = source.drain()
             view = fold(view, facts)
-            pulsed |= {fact.node for fact in facts if isinstance(fact.payload, PulseReported)}
+            pulsed |= {fact.node for fact in facts if isinstance(fact.payload, MetricsReported)}
             if all(
                 _has_result(connection, pulsed, needs_metrics=needs_metrics)
                 for connection in source.connections()

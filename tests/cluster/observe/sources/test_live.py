@@ -18,8 +18,8 @@ from cluster.facts.node import (
     FactsLost,
     FaultInjected,
     MemberChanged,
+    MetricsReported,
     NodeStarted,
-    PulseReported,
     SnapshotTaken,
     StallNoticed,
 )
@@ -118,7 +118,7 @@ class Window:
         )  # fmt: skip
 
 
-PULSE = PulseReported(
+PULSE = MetricsReported(
     250_000, 0, OperationRates(), {}, {}, {}, 1, 1, 0, 1, 0, (), {}, "v", "r", 1, 1
 )
 

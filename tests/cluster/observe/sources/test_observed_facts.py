@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.facts.observer import RingsObserved, TrafficObserved
 from cluster.facts.pack import pack_facts, unpack_facts
 from cluster.observe.polling.poll import Poll
@@ -56,7 +56,7 @@ def stages(cluster: ObservedCluster) -> dict[str, tuple[str, int, int]]:
 
 
 def test_unchanged_data_produces_no_facts(cluster: ObservedCluster) -> None:
-    assert {type(fact.payload) for fact in cluster.poll(10)} == {PulseReported}
+    assert {type(fact.payload) for fact in cluster.poll(10)} == {MetricsReported}
 
 
 def test_facts_survive_a_recording(cluster: ObservedCluster) -> None:

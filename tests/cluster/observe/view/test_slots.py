@@ -12,7 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.observe.details.metrics import SPAN_US
 from cluster.observe.fold.nodes import apply_metrics_report
 from cluster.observe.state.rates import LATE_US
@@ -61,7 +61,7 @@ def test_slots_have_the_mean_of_the_time_that_was_reported() -> None:
 def test_reports_in_any_order_fill_the_slots_of_their_times() -> None:
     facts = []
     cluster = CountedCluster(lambda new, _: facts.extend(new) or new, 1).run(4)
-    reports = [fact for fact in facts if isinstance(fact.payload, PulseReported)]
+    reports = [fact for fact in facts if isinstance(fact.payload, MetricsReported)]
     assert len(reports) > 10
     Random(0).shuffle(reports)
     node, span = replace(cluster.view.nodes["n1"], samples=()), TimeSlots(cluster.now, 4, SECOND)

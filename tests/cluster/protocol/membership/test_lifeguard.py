@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, LAN, SECOND, Config
-from cluster.facts.node import HealthChanged, PulseReported, SuspicionConfirmed, SuspicionRaised
+from cluster.facts.node import HealthChanged, MetricsReported, SuspicionConfirmed, SuspicionRaised
 from cluster.protocol.effects import Effect, Send, SetTimer
 from cluster.protocol.inputs import LinkClosed, ProcessMeasured
 from cluster.protocol.membership.suspicion import suspicion_timeout_us
@@ -131,8 +131,8 @@ def test_event_loop_lag_raises_the_score_up_to_its_maximum() -> None:
     reported = [change for effects in late for change in health(effects)]
     assert [c.new for c in reported] == [1, 2, 3]
     assert {c.why for c in reported} == {"late"}
-    pulse = next(f for f in facts(one.fire("pulse")) if isinstance(f, PulseReported))
-    assert pulse.health == SWIM.health_max == 3
+    metrics_report = next(f for f in facts(one.fire("metrics")) if isinstance(f, MetricsReported))
+    assert metrics_report.health == SWIM.health_max == 3
 
 
 # --- effects of the score ----------------------------------------------------------------------------

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from cluster.config import DEMO, SECOND
 from cluster.facts.node import (
     MemberChanged,
+    MetricsReported,
     ProbeMissed,
-    PulseReported,
     StallNoticed,
     SuspicionConfirmed,
     SuspicionRaised,
@@ -356,10 +356,14 @@ def test_pulse_reports_each_probe_round_trip_once() -> None:
     target = next(to for to, kind in sends(one.fire("probe")) if kind == "Ping")
     one.now += 3_000
     one.hear(packet(target, Ack(1, NodeId(target))))
-    pulses = [
-        next(f for f in facts(one.fire("pulse")) if isinstance(f, PulseReported)) for _ in range(2)
+    metrics_reports = [
+        next(f for f in facts(one.fire("metrics")) if isinstance(f, MetricsReported))
+        for _ in range(2)
     ]
-    assert [pulse.round_trips for pulse in pulses] == [{target: 3_000}, {}]
+    assert [metrics_report.round_trips for metrics_report in metrics_reports] == [
+        {target: 3_000},
+        {},
+    ]
 
 
 def test_indirect_ack_is_not_reported_as_a_round_trip() -> None:
@@ -369,5 +373,5 @@ def test_indirect_ack_is_not_reported_as_a_round_trip() -> None:
     one.now += DEMO.membership.probe_timeout_us
     one.fire("ping", "1")
     one.hear(packet(helper, Ack(1, NodeId(target))))
-    (pulse,) = [f for f in facts(one.fire("pulse")) if isinstance(f, PulseReported)]
-    assert pulse.round_trips == {}
+    (metrics_report,) = [f for f in facts(one.fire("metrics")) if isinstance(f, MetricsReported)]
+    assert metrics_report.round_trips == {}

@@ -6,7 +6,7 @@ import pytest
 
 from cluster.config import DEMO, SECOND
 from cluster.facts.envelope import Fact
-from cluster.facts.node import PulseReported, RecordCorrupted, SnapshotTaken
+from cluster.facts.node import MetricsReported, RecordCorrupted, SnapshotTaken
 from cluster.protocol.effects import Response
 from cluster.protocol.inputs import SnapshotQuery
 from cluster.protocol.messages import GetRequest, PutRequest, ReadResponse
@@ -59,8 +59,10 @@ def test_corrupt_records_are_reported_and_repaired_without_client_reads() -> Non
     for partition, key in spoiled:
         assert disk.record(partition, key) is not None
     world.run(world.now + SECOND)
-    pulses = [f.payload for f in facts if isinstance(f.payload, PulseReported) and f.node == "n2"]
-    assert pulses[-1].corrupt_entries == 10
+    metrics_reports = [
+        f.payload for f in facts if isinstance(f.payload, MetricsReported) and f.node == "n2"
+    ]
+    assert metrics_reports[-1].corrupt_entries == 10
 
 
 @pytest.mark.slow

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, MS, SECOND
-from cluster.facts.node import CopiesDropped, HintsExpired, PulseReported
+from cluster.facts.node import CopiesDropped, HintsExpired, MetricsReported
 from cluster.protocol.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.protocol.store.ring import partition_of
 from cluster.values.members import MemberState, NodeId
@@ -211,7 +211,7 @@ def test_one_slow_replica_does_not_slow_a_read(speculative: bool) -> None:
         assert len(response.replicas) == 2
         assert after <= took <= after + 10 * MS
         world.run(0.3)
-        assert sum(p.rates.speculated for p in world.told(PulseReported, by=reader)) == 1
+        assert sum(p.rates.speculated for p in world.told(MetricsReported, by=reader)) == 1
     else:
         assert took >= DEMO.data.replica_timeout_us
 
@@ -224,7 +224,7 @@ def test_timely_reads_send_no_speculative_requests() -> None:
         response = world.call("n2", GetRequest(key))
         assert isinstance(response, ReadResponse)
     world.run(0.5)
-    assert sum(p.rates.speculated for p in world.told(PulseReported)) == 0
+    assert sum(p.rates.speculated for p in world.told(MetricsReported)) == 0
 
 
 @pytest.mark.slow

@@ -10,9 +10,9 @@ from cluster.config import DEMO
 from cluster.facts.node import (
     HintsDelivered,
     MessageSent,
+    MetricsReported,
     PartitionFilled,
     PersistFailed,
-    PulseReported,
     ReadRepaired,
     TransferFinished,
     TransferWaited,
@@ -351,7 +351,7 @@ def test_retries_of_a_rejected_page_are_rate_limited() -> None:
     world.start("n5", ("n1",))
     world.run(3)
     asked = [s for s in world.told(MessageSent) if s.kind == "fetch" and s.to == "n2"]
-    counted = sum(p.sent.get("fetch", 0) for p in world.told(PulseReported, by="n5"))
+    counted = sum(p.sent.get("fetch", 0) for p in world.told(MetricsReported, by="n5"))
     assert len(asked) <= counted <= 600
 
 
@@ -615,9 +615,9 @@ def test_node_reports_the_operations_that_failed_in_the_last_ten_seconds() -> No
     for _ in range(2):
         world.call("n1", PutRequest(b"key", b"red", "text/plain", {}))
     world.run(0.3)
-    reported = world.told(PulseReported, by="n1")[-1].recent
+    reported = world.told(MetricsReported, by="n1")[-1].recent
     assert (reported.tried, reported.failed, reported.failed_lately) == (3, 2, 2)
     world.run(6)
-    assert world.told(PulseReported, by="n1")[-1].recent.failed_lately == 0
+    assert world.told(MetricsReported, by="n1")[-1].recent.failed_lately == 0
     world.run(5)
-    assert world.told(PulseReported, by="n1")[-1].recent.tried == 0
+    assert world.told(MetricsReported, by="n1")[-1].recent.tried == 0

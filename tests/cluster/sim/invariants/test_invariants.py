@@ -10,7 +10,13 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
 from cluster.facts.envelope import Fact, Payload
-from cluster.facts.node import FaultInjected, MemberChanged, NodeStarted, PulseReported, RingChanged
+from cluster.facts.node import (
+    FaultInjected,
+    MemberChanged,
+    MetricsReported,
+    NodeStarted,
+    RingChanged,
+)
 from cluster.protocol.effects import DropRecord, Persist, PutRecord
 from cluster.protocol.messages import WriteResponse
 from cluster.protocol.records.versions import EMPTY, Record, Sibling, Versions, put
@@ -119,9 +125,9 @@ def member_record(name: NodeId, incarnation: int, state: MemberState) -> MemberR
     return MemberRecord(name, 5, incarnation, state, Address("10.0.0.1:1"), Address("10.0.0.1:2"))
 
 
-def pulse(incarnation: int) -> PulseReported:
+def metrics_report(incarnation: int) -> MetricsReported:
     counts: dict[str, int] = {}
-    return PulseReported(
+    return MetricsReported(
         1,
         incarnation,
         OperationRates(),
@@ -158,14 +164,14 @@ def test_reused_boot_epoch_is_detected() -> None:
 
 def test_decreasing_incarnation_is_detected() -> None:
     words = judge_of_words()
-    words.on_fact(fact(pulse(3), seq=1))
-    finds("incarnations", lambda: words.on_fact(fact(pulse(2), seq=2)))
+    words.on_fact(fact(metrics_report(3), seq=1))
+    finds("incarnations", lambda: words.on_fact(fact(metrics_report(2), seq=2)))
 
 
 def test_gap_in_fact_sequence_numbers_is_detected() -> None:
     words = judge_of_words()
-    words.on_fact(fact(pulse(1), seq=1))
-    finds("facts", lambda: words.on_fact(fact(pulse(1), seq=3)))
+    words.on_fact(fact(metrics_report(1), seq=1))
+    finds("facts", lambda: words.on_fact(fact(metrics_report(1), seq=3)))
 
 
 def test_death_accepted_from_a_push_pull_is_detected() -> None:

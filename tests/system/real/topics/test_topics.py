@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from cluster.facts.envelope import Fact
-from cluster.facts.node import PulseReported, TopicDelivered
+from cluster.facts.node import MetricsReported, TopicDelivered
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.runtime.http_api.http_client import HttpApiClient
@@ -58,11 +58,11 @@ class Hall:
 
     def _take(self, fact: Fact) -> None:
         match fact.payload:
-            case PulseReported() as pulse:
-                self.subscribers[fact.node] = pulse.topics.subscribers
-                self.delivered += pulse.delivered
-                self.missed += pulse.topics.missed
-                for kind, count in pulse.sent.items():
+            case MetricsReported() as metrics_report:
+                self.subscribers[fact.node] = metrics_report.topics.subscribers
+                self.delivered += metrics_report.delivered
+                self.missed += metrics_report.topics.missed
+                for kind, count in metrics_report.sent.items():
                     self.sent[kind] = self.sent.get(kind, 0) + count
             case TopicDelivered() as way:
                 self.ways.append(way)

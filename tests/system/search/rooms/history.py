@@ -181,5 +181,5 @@ def _draw_config(options: SimOptions, rng: Random) -> Config:
     )
     # The default grace period of tombstones is longer than every wait of a room.
     reap = replace(config.reap, tombstone_grace_us=rng.choice((3, 30)) * SECOND)
-    observe = replace(config.observe, pulse_period_us=UNIT_US)
+    observe = replace(config.observe, metrics_period_us=UNIT_US)
     return replace(config, rooms=rooms, reap=reap, observe=observe)

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from cluster.config import SECOND
 from cluster.facts.envelope import Fact
-from cluster.facts.node import NodeStarted, PulseReported
+from cluster.facts.node import MetricsReported, NodeStarted
 from cluster.facts.observer import WorkloadCounted
 from cluster.observe.fold.fold import fold
 from cluster.observe.view.message_rates import message_family_of
@@ -38,7 +38,7 @@ class Ledger:
 
     def note_reports(self, facts: Iterable[Fact]) -> None:
         for fact in facts:
-            if not isinstance(fact.payload, PulseReported | WorkloadCounted):
+            if not isinstance(fact.payload, MetricsReported | WorkloadCounted):
                 continue
             began = fact.at - fact.payload.interval_us
             # The workload reports totals of writes, so an interval needs a report at both ends.
@@ -91,7 +91,7 @@ def tap_simulation(simulation: Any, ledger: Ledger) -> None:
     reported_at: dict[str, int] = {}
 
     def on_fact(fact: Fact) -> None:
-        if isinstance(fact.payload, PulseReported | WorkloadCounted | NodeStarted):
+        if isinstance(fact.payload, MetricsReported | WorkloadCounted | NodeStarted):
             reported_at[fact.node] = world.now
 
     def add(source: str, kinds: Iterable[str], took_us: int = 0) -> None:

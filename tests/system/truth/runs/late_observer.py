@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND, ArchitectureName, Config
 from cluster.facts.envelope import Fact
-from cluster.facts.node import MessageReceived, MessageSent, PulseReported, SnapshotTaken
+from cluster.facts.node import MessageReceived, MessageSent, MetricsReported, SnapshotTaken
 from cluster.facts.observer import HttpConnectionProbed
 from cluster.observe.fold.fold import fold
 from cluster.observe.sources.history import first_view
@@ -85,7 +85,7 @@ class LateObserver:
         """Do what a real node's driver does. A query would change the course of the simulation."""
         retained = self._retained[fact.node, fact.epoch]
         retained.append(fact)
-        is_due = isinstance(fact.payload, PulseReported) and retained.needs_snapshot
+        is_due = isinstance(fact.payload, MetricsReported) and retained.needs_snapshot
         if is_due and fact.node not in self._without_snapshots and hasattr(self, "world"):
             node = self.world.host(fact.node).node
             if node is not None:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
 from cluster.facts.envelope import Fact
-from cluster.facts.node import PulseReported
+from cluster.facts.node import MetricsReported
 from cluster.facts.observer import WorkloadCounted
 from cluster.node.report import NodeStatusReporter
 from cluster.protocol.messages import PutRequest
@@ -55,7 +55,7 @@ def missing(facts: Sequence[Fact], _now: int) -> list[Fact]:
     """Lose about half of the reports of n2 and of the workload."""
 
     def is_lost(fact: Fact) -> bool:
-        is_report = isinstance(fact.payload, PulseReported | WorkloadCounted)
+        is_report = isinstance(fact.payload, MetricsReported | WorkloadCounted)
         return is_report and fact.node in ("n2", CLIENTS) and _is_disturbed(fact.at - 500 * MS)
 
     return [fact for fact in facts if not is_lost(fact)]
@@ -83,7 +83,7 @@ def uneven_reports(monkeypatch: pytest.MonkeyPatch) -> None:
 
     def report_node(reporter: NodeStatusReporter) -> None:
         emit_metrics(reporter)
-        reporter.out.set_timer(("pulse",), reporter.out.now + next(intervals))
+        reporter.out.set_timer(("metrics",), reporter.out.now + next(intervals))
 
     def report_workload(players, interval_us: int = quiz.COUNT_US) -> None:
         players._world.emit(players.totals.take_totals(players.now, interval_us))

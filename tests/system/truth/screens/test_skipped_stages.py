@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
-from cluster.facts.node import HintStored, PulseReported
+from cluster.facts.node import HintStored, MetricsReported
 from tests.system.truth.judges.skip_checks import unneeded_stages
 from tests.system.truth.runs.scenario_run import ScenarioRun
 from tests.system.truth.runs.scenarios import Scenario
@@ -59,7 +59,7 @@ def test_hints_count_although_they_are_reported_after_the_return(fault: str, rep
 
 
 def _without_hints(fact: Fact) -> Fact:
-    if isinstance(fact.payload, PulseReported):
+    if isinstance(fact.payload, MetricsReported):
         return replace(fact, payload=replace(fact.payload, hints=()))
     return fact
 
