@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Final, Literal, NamedTuple
 
 from cluster.config import ArchitectureName
-from cluster.observe.stories.story import CausalTrace
+from cluster.observe.traces.causal_trace import CausalTrace
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.values.members import NodeId
 from tui.action_names import Action

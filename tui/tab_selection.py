@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from cluster.observe.details.metrics import PlotName
-from cluster.observe.stories.traffic_ranking import TrafficKey
+from cluster.observe.traces.traffic_ranking import TrafficKey
 from cluster.observe.view.application import ProcessName
 from tui.stage_state import StageSelection
 

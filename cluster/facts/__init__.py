@@ -22,7 +22,7 @@ To add a fact:
    `cluster/observe/fold/log_lines.py`.
 4. Add an example to `tests/tui/every_fact.py`.
 5. To show it on the Messages tab, add it to `TRACED` in `cluster/observe/view/trace.py`, and
-   describe it in `cluster/observe/stories/story_text.py`.
+   describe it in `cluster/observe/traces/trace_text.py`.
 
 To report a current value of a node, add it to `ReportedFigures` in `cluster/values/figures.py`, which
 snapshots, periodic reports and the view already carry. docs/contributing/extending.md has the steps.

@@ -9,7 +9,7 @@ Each item imports only the items below it. pyproject.toml has the exact order.
 - `polling` and `tunnels`: the interface to `masterless.adapters`, and `--via` and `--map`.
 - `recording`: the `.rec` format, its timeline, and the list of the trouble in a history.
 - `fold`: builds a view from facts.
-- `details`, `health` and `stories`: one node or key in full, the checks with their verdict and
+- `details`, `health` and `traces`: one node or key in full, the checks with their verdict and
   advice, and the message sequences of the trace.
 - `wording`: sentences about events, incidents and findings.
 - `state`: the state of nodes and partitions, derived from a view.

@@ -50,7 +50,7 @@ from tui.explain.followed import followed_copies
 from tui.panels.ring.summary import NAMED_PARTITIONS_MAX
 from tui.pictures.cluster.diagram import ClusterDiagram
 from tui.scene import Scene
-from tui.story_selection import EMPTY_SELECTION, update_saved_traces
+from tui.trace_selection import EMPTY_SELECTION, update_saved_traces
 
 COMPARISON_FILE: Final = Path("/app/comparison.msgpack")
 """The results of the last experiment, which the build has simulated."""
@@ -409,7 +409,7 @@ class ExperimentPlayer:
         return self._narrated(self._app.displayed_scene())
 
     def _narrated(self, scene: Scene) -> Scene:
-        scene = replace(scene, story_selection=self._traces)
+        scene = replace(scene, trace_selection=self._traces)
         narration = narrate(scene, self._progress.tab, Step(()), self._progress, is_guided=True)
         return replace(scene, narration=narration)
 

@@ -29,7 +29,7 @@ from tui.draw.themes import Theme
 from tui.hosting import LessonClip
 from tui.scene import Scene
 from tui.step_mode import StepModeView
-from tui.story_selection import EMPTY_SELECTION, update_saved_traces
+from tui.trace_selection import EMPTY_SELECTION, update_saved_traces
 
 FRAME_US: Final = 500 * MS
 READING_US: Final = 3 * SECOND
@@ -132,7 +132,7 @@ async def record_lesson(
                 surface="file",
                 mode=LessonClip(state.has_open_question),
                 followed_key=key,
-                story_selection=selection,
+                trace_selection=selection,
                 stepping=None if steps is None else StepModeView(steps),
             )
             clip += frames_of(view, conceal_predictions(scene, state))

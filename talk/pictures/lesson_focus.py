@@ -10,14 +10,14 @@ from cluster.observe.details.key_copies import NodeCopy
 from cluster.observe.health.order import rule_for
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.state.masters import architecture_of
-from cluster.observe.stories.story import CausalTrace
+from cluster.observe.traces.causal_trace import CausalTrace
 from cluster.observe.view.status_line import StatusLine
 from cluster.values.key_names import is_about_key
 from talk.deck.model import Diagram
 from tui.explain.followed import retained_traces
 from tui.hosting import InLesson, LessonClip
 from tui.scene import Scene
-from tui.story_selection import EMPTY_SELECTION
+from tui.trace_selection import EMPTY_SELECTION
 
 _PANELS_OF_VIEWS: Final = {
     "ring": "lookup",
@@ -97,7 +97,7 @@ def focus_scene(scene: Scene, focus: Focus) -> Scene:
         at=scene.now,
         facts=scene.view.facts,
     )
-    return replace(scene, story_selection=replace(EMPTY_SELECTION, kept=saved))
+    return replace(scene, trace_selection=replace(EMPTY_SELECTION, kept=saved))
 
 
 def focus_copy(copy: NodeCopy, scene: Scene) -> NodeCopy:

@@ -8,8 +8,8 @@ from typing import Final
 
 from cluster.observe.details.incident_stages import incident_stages
 from cluster.observe.state.masters import architecture_of
-from cluster.observe.stories.story_playback import earlier_period_label
-from cluster.observe.stories.story_text import trace_title
+from cluster.observe.traces.playback import earlier_period_label
+from cluster.observe.traces.trace_text import trace_title
 from cluster.util.glyphs import SETS
 from talk.pictures.answers import paint_workload_totals
 from talk.pictures.views.clients import paint_client_lanes
@@ -87,18 +87,18 @@ def paint_sequence_diagram(scene: Scene, width: int, height: int) -> Frame:
     """
     frame = Frame(width, height)
     box = Box(0, 0, width, height)
-    story, played = playing_trace_and_rows_played(scene)
-    if story is None or story.subject == "exchange":
+    trace, played = playing_trace_and_rows_played(scene)
+    if trace is None or trace.subject == "exchange":
         paint_centred(frame, paint_panel(frame, box, "Messages"), height // 2, NO_TRACE, "muted")
         frame.placeholder = NO_TRACE
         return frame
-    subtitle = earlier_period_label(story, scene.view, scene.now)
+    subtitle = earlier_period_label(trace, scene.view, scene.now)
     if not subtitle and scene.motion:
         subtitle = "slowed down"
     inner = paint_panel(
-        frame, box, "Messages", subtitle=subtitle, status=[trace_title(story)], status_role="accent"
+        frame, box, "Messages", subtitle=subtitle, status=[trace_title(trace)], status_role="accent"
     )
-    diagram = diagram_with_values(scene, story)
+    diagram = diagram_with_values(scene, trace)
     last_step = max((i for i, row in enumerate(diagram.rows) if not row.is_dim), default=0)
     style = DiagramStyle(min(played - 1, last_step), played=played, ascii=scene.glyphs == "ascii")
     paint_diagram(frame, inner, diagram, choose_lifelines(scene, diagram, inner.width), style)

@@ -22,7 +22,7 @@ from textual.binding import Binding, BindingType
 from textual.events import Event, Key, Paste
 
 from cluster.config import SECOND, dashboard_partitions
-from cluster.observe.stories.story_playback import SavedTraces, refresh_saved_traces
+from cluster.observe.traces.playback import SavedTraces, refresh_saved_traces
 from cluster.observe.view.model import ClusterView
 from cluster.util.quantities import format_stopwatch
 from talk.deck.model import Deck
@@ -60,7 +60,7 @@ from tui.draw.frame import Frame
 from tui.draw.themes import AppearanceOptions, Palette, initial_appearance
 from tui.fullscreen.app import FullScreenApp
 from tui.scene import Scene
-from tui.story_selection import TraceSelection
+from tui.trace_selection import TraceSelection
 
 FPS: Final = 30
 CALM_S: Final = 0.125
@@ -743,7 +743,7 @@ class SlideshowApp(FullScreenApp):
             zone_us=self._zone_us,
             surface="slide",
             source="talk",
-            story_selection=TraceSelection(kept=self._refresh_message_traces(view, now)),
+            trace_selection=TraceSelection(kept=self._refresh_message_traces(view, now)),
         )
         stage = performance.build_slide_scene(scene, self.elapsed_s)
         if not director.preparing:

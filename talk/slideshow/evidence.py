@@ -33,7 +33,7 @@ from cluster.facts.node import (
 )
 from cluster.facts.observer import MessagesObserved, ProcessObserved, RoomCounted, WorkloadCounted
 from cluster.observe.state.data.coverage import most_common_ring
-from cluster.observe.stories.sequence import SequenceDiagram
+from cluster.observe.traces.sequence import SequenceDiagram
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
 from cluster.sim.stepping.steps import StepState

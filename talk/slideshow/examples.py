@@ -24,15 +24,7 @@ from cluster.facts.node import (
     ProbeMissed,
     ReadRepaired,
 )
-from cluster.observe.stories.interruptions import stopped_coordinators
-from cluster.observe.stories.message_wording import KnownValues
-from cluster.observe.stories.sequence import (
-    CLIENT,
-    SequenceDiagram,
-    SequenceRow,
-    sequence_diagram_of,
-)
-from cluster.observe.stories.story import (
+from cluster.observe.traces.causal_trace import (
     SETTLED_US,
     CausalTrace,
     TraceFilter,
@@ -40,7 +32,15 @@ from cluster.observe.stories.story import (
     operation_kind,
     operation_result,
 )
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.interruptions import stopped_coordinators
+from cluster.observe.traces.message_wording import KnownValues
+from cluster.observe.traces.sequence import (
+    CLIENT,
+    SequenceDiagram,
+    SequenceRow,
+    sequence_diagram_of,
+)
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.key_operation import pending_operation
 from cluster.observe.view.message_rates import message_family_of
 from cluster.observe.view.model import ClusterView

@@ -12,15 +12,15 @@ from msgspec.structs import replace
 from cluster.facts.envelope import Fact
 from cluster.facts.node import OperationStarted
 from cluster.observe.fold.fold import fold
-from cluster.observe.stories.story import CausalTrace, build_trace, trace_roots
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.causal_trace import CausalTrace, build_trace, trace_roots
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.messages import GetRequest, PutRequest
 from cluster.values.members import MemberState
 from tests.support.world import World
 from tui.draw.frame import Frame
 from tui.scene import Scene
-from tui.story_selection import TraceSelection
+from tui.trace_selection import TraceSelection
 
 KEY = b"room:7/a1"
 
@@ -74,7 +74,7 @@ def put(number: int) -> Scene:
     """Return a scene that shows the message trace of the operation with the index `number`."""
     seen, now = view()
     found = operations(TraceIndex(seen.trace), now)
-    return Scene(seen, now, faults="all", story_selection=TraceSelection(found[number]))
+    return Scene(seen, now, faults="all", trace_selection=TraceSelection(found[number]))
 
 
 def missed() -> Scene:
@@ -82,11 +82,11 @@ def missed() -> Scene:
     message selected.
     """
     scene = put(-1)
-    assert scene.story_selection.story is not None
+    assert scene.trace_selection.trace is not None
     return replace(
         scene,
-        story_selection=TraceSelection(
-            scene.story_selection.story, scene.story_selection.story.arrows[0].sent
+        trace_selection=TraceSelection(
+            scene.trace_selection.trace, scene.trace_selection.trace.arrows[0].sent
         ),
     )
 
@@ -97,5 +97,5 @@ def death() -> Scene:
 
 
 def looked(scene: Scene, **how: Any) -> Scene:
-    """Return a copy of the scene with the given fields of `scene.story_selection` replaced."""
-    return replace(scene, story_selection=replace(scene.story_selection, **how))
+    """Return a copy of the scene with the given fields of `scene.trace_selection` replaced."""
+    return replace(scene, trace_selection=replace(scene.trace_selection, **how))

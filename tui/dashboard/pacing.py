@@ -15,7 +15,7 @@ from typing import Final
 from cluster.analysis.incidents.model import Incident
 from cluster.observe.recording.timeline import has_state_to_draw
 from cluster.observe.state.system import engine_info
-from cluster.observe.stories.story_playback import ROW_US
+from cluster.observe.traces.playback import ROW_US
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.screen_names import ScreenName
 from cluster.runtime import clock

@@ -28,23 +28,23 @@ from tui.explain.followed_process import (
     TRAFFIC_TARGET,
     adjacent_item,
     adjacent_name,
-    adjacent_story,
+    adjacent_trace,
     adjacent_traffic,
     click_target,
     matching_traffic,
 )
+from tui.explain.listed_pictures import picture_entries
 from tui.explain.stage_selection import STAGE_TARGET, adjacent_stage, clicked_stage
-from tui.explain.story_pictures import picture_entries
 from tui.keymap import SCREENS
 from tui.panels.history import RowKey
 from tui.scene import Scene, has_stage_pictures
-from tui.story_selection import (
+from tui.tab_selection import TabSelection
+from tui.trace_selection import (
     EMPTY_SELECTION,
     TraceSelection,
     apply_trace_click,
     apply_trace_shortcut,
 )
-from tui.tab_selection import TabSelection
 
 
 class Selection(TabSelection, frozen=True):
@@ -90,9 +90,9 @@ def _apply_general_shortcut(
     selection: Selection, action: Action, view: ClusterView, now: int
 ) -> Selection:
     is_external = bool(view.observed.links) or view.application.has_traffic
-    has_stories = selection.screen == "messages" and not (is_external or selection.log)
+    has_traces = selection.screen == "messages" and not (is_external or selection.log)
     closes_overlay = action == "back" and (selection.has_text_sheet or selection.filter)
-    is_for_trace = has_stories and not closes_overlay
+    is_for_trace = has_traces and not closes_overlay
     pictures = picture_entries(Scene(view, now)) if is_for_trace else ()
     if is_for_trace and (
         trace := apply_trace_shortcut(selection.look, action, view, now, pictures)
@@ -155,7 +155,7 @@ def _apply_application_shortcut(
     if not (on_messages or on_processes):
         return None
     if action in ("right", "left"):
-        adjacent = adjacent_story if on_messages else adjacent_name
+        adjacent = adjacent_trace if on_messages else adjacent_name
         name = adjacent(view, now, selection.filter, selection.followed_process, step)
         return replace(selection, followed_process=name, traffic_row=None, scroll=0)
     if action == "back" and selection.followed_process is not None and not selection.filter:

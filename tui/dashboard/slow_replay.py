@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.config import TimeUs
 from cluster.observe.recording.playback import Notice, PlaybackController, Player
-from cluster.observe.stories.last_failure import FAILURE_MARKS, last_failure_time
+from cluster.observe.traces.last_failure import FAILURE_MARKS, last_failure_time
 from cluster.observe.view.model import ClusterView
 
 LEAD_US: Final = 400_000

@@ -11,7 +11,7 @@ from typing import Final
 from cluster.facts.node import OperationStarted
 from cluster.observe.state.incident_accounts import IncidentAccount, unresolved_incidents
 from cluster.observe.state.nodes.liveness import are_running
-from cluster.observe.stories.story import CausalTrace
+from cluster.observe.traces.causal_trace import CausalTrace
 from cluster.observe.view.episodes.link_faults import LinkEpisode
 from cluster.observe.view.model import ClusterView, TimelineMark
 from cluster.values.members import NodeId

@@ -18,7 +18,7 @@ from cluster.config import SECOND
 from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
 from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.nodes.stability import is_mere_suspicion, is_symptom
-from cluster.observe.stories.last_failure import latest_news_at
+from cluster.observe.traces.last_failure import latest_news_at
 from cluster.observe.view.episodes.model import EpisodeId
 from tui.explain.stage_pictures.chapter_captions import ChapterKind, chapter_caption
 from tui.explain.stage_pictures.key_repairs import repair_after_return

@@ -8,21 +8,21 @@ from cluster.facts.node import OperationStarted
 from cluster.observe.details.key_copies import KeyCopies, key_copies
 from cluster.observe.details.key_writes import unquoted_text
 from cluster.observe.details.short_values import shortened
-from cluster.observe.stories.message_wording import KnownValues, update_labels
-from cluster.observe.stories.sequence import (
-    CLIENT,
-    SequenceDiagram,
-    SequenceRow,
-    sequence_diagram_of,
-)
-from cluster.observe.stories.story import CausalTrace, operation_kind
-from cluster.observe.stories.story_playback import (
+from cluster.observe.traces.causal_trace import CausalTrace, operation_kind
+from cluster.observe.traces.message_wording import KnownValues, update_labels
+from cluster.observe.traces.playback import (
     SavedTraces,
     count_played_rows,
     earlier_period_label,
     refresh_saved_traces,
 )
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.sequence import (
+    CLIENT,
+    SequenceDiagram,
+    SequenceRow,
+    sequence_diagram_of,
+)
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.values.key_names import is_about_key, key_label
 from cluster.values.members import NodeId
@@ -40,7 +40,7 @@ _ARROW_LABEL_MAX: Final = 12
 def retained_traces(scene: Scene) -> SavedTraces:
     speed = scene.simulated.speed if scene.simulated is not None else 1.0
     return refresh_saved_traces(
-        scene.story_selection.kept, scene.view, scene.now, scene.followed_key, speed
+        scene.trace_selection.kept, scene.view, scene.now, scene.followed_key, speed
     )
 
 
@@ -147,14 +147,14 @@ def message_arrows(scene: Scene) -> tuple[Arrow, ...]:
 
     The picture shows the present, so it omits the messages from before a fault.
     """
-    story, played = playing_trace_and_rows_played(scene)
-    story = scene.story_selection.pictured or story
-    if story is None or earlier_period_label(story, scene.view, scene.now):
+    trace, played = playing_trace_and_rows_played(scene)
+    trace = scene.trace_selection.pictured or trace
+    if trace is None or earlier_period_label(trace, scene.view, scene.now):
         return ()
-    rows = diagram_with_values(scene, story).rows
-    if scene.story_selection.pictured is not None:
-        if scene.story_selection.step is not None:
-            selected = (row for row in rows if row.fact.id == scene.story_selection.step)
+    rows = diagram_with_values(scene, trace).rows
+    if scene.trace_selection.pictured is not None:
+        if scene.trace_selection.step is not None:
+            selected = (row for row in rows if row.fact.id == scene.trace_selection.step)
             return tuple(_arrow_for_row(row) for row in selected if _is_between_two_nodes(row))
         played = len(rows)
     requests: dict[frozenset[NodeId], SequenceRow] = {}

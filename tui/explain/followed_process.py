@@ -13,19 +13,14 @@ from cluster.observe.state.process_ends import (
     process_ends,
     short_node_name,
 )
-from cluster.observe.stories.process_rows import kind_label, message_row
-from cluster.observe.stories.process_story import (
+from cluster.observe.traces.process_rows import kind_label, message_row
+from cluster.observe.traces.process_story import (
     StoryStep,
     latest_fault_time,
     message_story,
     process_story,
 )
-from cluster.observe.stories.traffic_ranking import (
-    TrafficKey,
-    TrafficRow,
-    rank_traffic,
-    traffic_key,
-)
+from cluster.observe.traces.traffic_ranking import TrafficKey, TrafficRow, rank_traffic, traffic_key
 from cluster.observe.view.application import ProcessName, TrackedMessage
 from cluster.observe.view.model import ClusterView
 from cluster.util.grammar import joined
@@ -168,7 +163,7 @@ def adjacent_name(
     return adjacent_item(names, followed_name(view, now, filter_text, chosen), step)
 
 
-def adjacent_story(
+def adjacent_trace(
     view: ClusterView, now: int, filter_text: str, chosen: ProcessName | None, step: int
 ) -> ProcessName | None:
     names = [ALL_MESSAGES, *followable_names(view, now, filter_text)]

@@ -9,9 +9,9 @@ from itertools import pairwise
 from typing import Final, TypeVar
 
 from cluster.observe.state.incident_accounts import incident_accounts
-from cluster.observe.stories.message_wording import KnownValues, ordinal
-from cluster.observe.stories.quorum_count import REPLICA_RESPONSES
-from cluster.observe.stories.sequence import sequence_diagram_of
+from cluster.observe.traces.message_wording import KnownValues, ordinal
+from cluster.observe.traces.quorum_count import REPLICA_RESPONSES
+from cluster.observe.traces.sequence import sequence_diagram_of
 from cluster.observe.view.model import ClusterView
 from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId

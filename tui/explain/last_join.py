@@ -13,7 +13,7 @@ from cluster.observe.state.data.placement_rule import (
     partition_ranking,
     uses_rendezvous_hashing,
 )
-from cluster.observe.stories.last_failure import last_failure_time
+from cluster.observe.traces.last_failure import last_failure_time
 from cluster.observe.view.model import ClusterView
 from cluster.util.memo import IdentityCache
 from cluster.values.members import NodeId

@@ -15,7 +15,7 @@ from tui.draw.frame import ScreenLink
 from tui.explain.stages import current_stage_index, displayed_incident
 from tui.scene import Scene
 from tui.stage_state import StageSelection
-from tui.story_selection import STORY_TARGET, TraceSelection, apply_trace_click
+from tui.trace_selection import TRACE_TARGET, TraceSelection, apply_trace_click
 
 STAGE_TARGET: Final = "stage/"
 """Prefix of a stage's name in a click target."""
@@ -104,12 +104,12 @@ def with_story_of_drawn_stage(scene: Scene, view_at_end: ClusterView) -> TraceSe
     incident = displayed_incident(scene)
     stages = incident_stages(scene.view, scene.now, incident)
     stage = stages[drawn_stage_index(scene, incident, stages)]
-    unpinned = replace(scene.story_selection, story=None, step=None, only=None)
+    unpinned = replace(scene.trace_selection, trace=None, step=None, only=None)
     if incident is None or stage.name not in _STORIES:
         return unpinned
-    pinned = apply_trace_click(unpinned, STORY_TARGET + _STORIES[stage.name], view_at_end)
-    if pinned is None or pinned.story is None:
+    pinned = apply_trace_click(unpinned, TRACE_TARGET + _STORIES[stage.name], view_at_end)
+    if pinned is None or pinned.trace is None:
         return unpinned
     # The list can have the story of another incident. A failed probe can precede its fault.
-    is_own = incident.began - SECOND <= pinned.story.began <= (stage.ended or scene.now)
+    is_own = incident.began - SECOND <= pinned.trace.began <= (stage.ended or scene.now)
     return pinned if is_own else unpinned

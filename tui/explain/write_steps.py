@@ -20,9 +20,9 @@ from cluster.facts.node import (
     ReadRepaired,
     SiblingsKept,
 )
-from cluster.observe.stories.sequence import CLIENT, SequenceDiagram
-from cluster.observe.stories.sequence_row import Ending, RowKind, SequenceRow
-from cluster.observe.stories.story import CausalTrace, operation_kind
+from cluster.observe.traces.causal_trace import CausalTrace, operation_kind
+from cluster.observe.traces.sequence import CLIENT, SequenceDiagram
+from cluster.observe.traces.sequence_row import Ending, RowKind, SequenceRow
 from cluster.values.members import NodeId
 from tui.explain.meaning import MarkKind, Meaning
 

@@ -18,7 +18,7 @@ from cluster.config import SECOND
 from cluster.facts.node import OperationStarted
 from cluster.observe.state.data.coverage import most_common_ring
 from cluster.observe.state.data.placement import locate_partition
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.key_inspection import KeyRanking, ListedKey
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.values.key_names import KeyName, reported_name

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import pairwise
 
-from cluster.observe.stories.message_wording import ordinal
+from cluster.observe.traces.message_wording import ordinal
 from cluster.protocol.records.versions import node_of_actor
 from cluster.values.replicas import Context
 

@@ -20,7 +20,7 @@ from cluster.config import MS
 from cluster.facts.envelope import Fact
 from cluster.facts.node import HintStored, OperationFinished, ReadRepaired, SiblingsKept
 from cluster.observe.details.counter_names import counter_names
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.followed_key import FollowedKey
 from cluster.observe.view.key_inspection import KeyCopy, KeyInspection
 from cluster.observe.view.status_line import StatusLine, Tone

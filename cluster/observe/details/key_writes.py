@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from cluster.config import SECOND, TimeUs
 from cluster.facts.node import OperationFinished
 from cluster.observe.details.key_detail import value_text
-from cluster.observe.stories.message_wording import WRITE_OUTCOMES, WriteOutcome
+from cluster.observe.traces.message_wording import WRITE_OUTCOMES, WriteOutcome
 from cluster.observe.view.followed_key import FollowedKey, TracedWrite, has_only_tombstones
 from cluster.util.printable import printable_text
 from cluster.values.members import NodeId

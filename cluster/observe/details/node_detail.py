@@ -29,7 +29,7 @@ from cluster.observe.state.rates import (
     latency_series,
     total_series,
 )
-from cluster.observe.stories.story import LATE_US
+from cluster.observe.traces.causal_trace import LATE_US
 from cluster.observe.view.model import ClusterView, NodeView, Sample
 from cluster.observe.view.ring_shares import format_partitions
 from cluster.observe.view.series import Series, mean, operations_per_second, per_second

@@ -112,7 +112,7 @@ from cluster.observe.fold.event_kinds import classify_event
 from cluster.observe.fold.events import RoomEvent
 from cluster.observe.fold.followed_key import describe_key_switch
 from cluster.observe.fold.observed import Observation
-from cluster.observe.stories.message_terms import labels_for_message_kind
+from cluster.observe.traces.message_terms import labels_for_message_kind
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.view.status_line import Phrase
 from cluster.observe.wording.event_log import describe_clock_comparison

@@ -10,8 +10,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import StageName
-from cluster.observe.stories.sequence import CLIENT
-from cluster.observe.stories.story import CausalTrace
+from cluster.observe.traces.causal_trace import CausalTrace
+from cluster.observe.traces.sequence import CLIENT
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.values.key_names import is_about_key
 from cluster.values.members import NodeId
@@ -42,10 +42,10 @@ def with_request_arrows(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram
         return diagram
     cuts = tuple(arrow for arrow in diagram.arrows if arrow.is_cut_link)
     if (trace := _trace_of(request, scene)) is not None:
-        selection = replace(scene.story_selection, pictured=trace, step=None)
-        if messages := message_arrows(replace(scene, story_selection=selection)):
+        selection = replace(scene.trace_selection, pictured=trace, step=None)
+        if messages := message_arrows(replace(scene, trace_selection=selection)):
             return diagram._replace(arrows=(*cuts, *messages))
-    replayed = scene.story_selection.pictured or retained_traces(scene).playing
+    replayed = scene.trace_selection.pictured or retained_traces(scene).playing
     if replayed is not None and replayed.subject == "operation":
         return diagram._replace(arrows=cuts)
     return diagram

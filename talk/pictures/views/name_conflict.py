@@ -8,8 +8,8 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.observe.stories.process_rows import message_row, note_row
-from cluster.observe.stories.sequence import SequenceDiagram, SequenceRow
+from cluster.observe.traces.process_rows import message_row, note_row
+from cluster.observe.traces.sequence import SequenceDiagram, SequenceRow
 from cluster.observe.view.application import TrackedMessage
 from cluster.util.grammar import counted
 from cluster.values.members import NodeId

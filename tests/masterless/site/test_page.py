@@ -10,7 +10,7 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.experiments.compare.results import SCHEDULES
-from cluster.observe.stories.story_playback import PLAY_US
+from cluster.observe.traces.playback import PLAY_US
 from cluster.sim.interactive.commands import AdvanceTime
 from cluster.sim.simulator import START
 from cluster.values.fault_actions import FaultAction

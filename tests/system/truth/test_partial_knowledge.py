@@ -16,7 +16,7 @@ from cluster.observe.state.assessment import assess
 from cluster.observe.state.data.coverage import live_replica_histogram
 from cluster.observe.state.nodes.agreement import member_agreement
 from cluster.observe.state.rates import saved_and_failed_writes
-from cluster.observe.stories.story_playback import NO_STORIES, refresh_saved_traces
+from cluster.observe.traces.playback import NO_TRACES, refresh_saved_traces
 from cluster.observe.view.model import LAB, ClusterView
 from cluster.observe.view.series import TimeSlots
 from cluster.values.members import NodeId
@@ -73,7 +73,7 @@ def test_request_from_before_the_last_stream_opened_is_no_example() -> None:
     cluster = StreamedCluster(3, background_writes=False, answers_per_s=12)
     late = replace(cluster.view.nodes[NodeId("n3")], snapshot_at=cluster.now)
     view = replace(cluster.view, nodes=cluster.view.nodes | {late.name: late}, history_begins_at=1)
-    assert refresh_saved_traces(NO_STORIES, view, cluster.now, "").playing.subject != "operation"
+    assert refresh_saved_traces(NO_TRACES, view, cluster.now, "").playing.subject != "operation"
 
 
 @pytest.mark.slow

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.facts.node import MessageReceived, MessageSent
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.trace import Trace
 from talk.deck.model import Diagram, Slide
 from talk.pictures.views.owners import paint_owners

@@ -13,8 +13,8 @@ from cluster.config import SECOND
 from cluster.experiments.pairs.model import PAIRS
 from cluster.facts.envelope import Fact
 from cluster.facts.node import NodeStopped
-from cluster.observe.stories.sequence import sequence_diagram_of
-from cluster.observe.stories.story import operation_kind
+from cluster.observe.traces.causal_trace import operation_kind
+from cluster.observe.traces.sequence import sequence_diagram_of
 from masterless.cli.commands.talk_deck import BUNDLED_DECK
 from masterless.cli.commands.talk_present import TITLE_KEY_HINT
 from talk.deck.parser import open_deck
@@ -84,12 +84,12 @@ async def test_traced_write_plays_while_the_recording_is_paused() -> None:
         await backend.pass_time(60 * SECOND)
         performance.tick()
         assert backend.stands == "split n1,n2"
-        story, rows_before = playing_trace_and_rows_played(app.slide_scene().scene)
-        assert story is not None
-        assert operation_kind(story) == "put"
+        trace, rows_before = playing_trace_and_rows_played(app.slide_scene().scene)
+        assert trace is not None
+        assert operation_kind(trace) == "put"
         seconds[0] += 30
         _, rows_after = playing_trace_and_rows_played(app.slide_scene().scene)
-        assert rows_before < rows_after == len(sequence_diagram_of(story, performance.view).rows)
+        assert rows_before < rows_after == len(sequence_diagram_of(trace, performance.view).rows)
     finally:
         await performance.stop()
 

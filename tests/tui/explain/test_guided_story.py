@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.observe.stories.sequence import CLIENT
+from cluster.observe.traces.sequence import CLIENT
 from tui.explain.guided_story import guided_story
 from tui.explain.meaning import Meaning
 from tui.explain.pictured_story import PicturedStory

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from cluster.config import HeldTimer
-from cluster.observe.stories.story import CausalTrace
+from cluster.observe.traces.causal_trace import CausalTrace
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.screen_names import ScreenName
 from cluster.values.members import NOBODY, NodeId

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from cluster.facts.node import OperationStarted
-from cluster.observe.stories.story import CausalTrace, build_trace, operation_result
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.causal_trace import CausalTrace, build_trace, operation_result
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.values.key_names import is_about_key
 from tui.dashboard.demo.situation import Situation

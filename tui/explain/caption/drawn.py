@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from cluster.facts.node import HintStored, OperationFinished, OperationStarted
-from cluster.observe.stories.disk_rows import disk_faults_during
-from cluster.observe.stories.interruptions import stopped_coordinators
-from cluster.observe.stories.sequence import corrupt_replicas, outdated_replicas
-from cluster.observe.stories.story import CausalTrace, operation_kind, operation_result
+from cluster.observe.traces.causal_trace import CausalTrace, operation_kind, operation_result
+from cluster.observe.traces.disk_rows import disk_faults_during
+from cluster.observe.traces.interruptions import stopped_coordinators
+from cluster.observe.traces.sequence import corrupt_replicas, outdated_replicas
 from cluster.observe.view.model import ClusterView
 from cluster.values.key_names import KeyName
 from cluster.values.members import NodeId

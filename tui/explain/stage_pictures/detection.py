@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster.observe.health.statements import sorted_nodes
-from cluster.observe.stories.message_wording import indirect_probe_labels, unanswered_ping_labels
+from cluster.observe.traces.message_wording import indirect_probe_labels, unanswered_ping_labels
 from cluster.observe.view.episodes.model import Report
 from cluster.util.grammar import counted, singular_or_plural
 from tui.explain.caption.moment import Caption, caption

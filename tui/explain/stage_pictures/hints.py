@@ -11,16 +11,16 @@ from cluster.observe.details.key_detail import is_mergeable
 from cluster.observe.details.short_values import shortened
 from cluster.observe.health.statements import sorted_nodes
 from cluster.observe.state.nodes.agreement import is_live
-from cluster.observe.stories.message_wording import KnownValues
-from cluster.observe.stories.sequence import sequence_diagram_of
-from cluster.observe.stories.story import (
+from cluster.observe.traces.causal_trace import (
     LATE_US,
     CausalTrace,
     build_trace,
     operation_kind,
     operation_result,
 )
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.message_wording import KnownValues
+from cluster.observe.traces.sequence import sequence_diagram_of
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.episodes.model import KeyArrival, Report, WriteExample
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.trace import Trace

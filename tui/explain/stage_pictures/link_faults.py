@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final
 
-from cluster.observe.stories.message_wording import indirect_probe_labels, unanswered_ping_labels
+from cluster.observe.traces.message_wording import indirect_probe_labels, unanswered_ping_labels
 from cluster.observe.view.episodes.link_faults import LinkEpisode, LinkFault, ProbeMessage
 from cluster.observe.view.model import ClusterView
 from cluster.util.quantities import latency

@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.observe.state.observed import list_named_processes
 from cluster.observe.state.process_ends import ends_since, is_responding
-from cluster.observe.stories.process_story import latest_fault_time
+from cluster.observe.traces.process_story import latest_fault_time
 from cluster.util.grammar import counted
 from cluster.values.members import NodeId
 from tui.draw.frame import StyledText

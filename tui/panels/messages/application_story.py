@@ -7,9 +7,9 @@ from itertools import zip_longest
 from typing import Final
 
 from cluster.observe.state.process_ends import short_node_name
-from cluster.observe.stories.process_story import StoryStep, fit_story, latest_fault_time
-from cluster.observe.stories.sequence import SequenceDiagram, SequenceRow
-from cluster.observe.stories.traffic_ranking import (
+from cluster.observe.traces.process_story import StoryStep, fit_story, latest_fault_time
+from cluster.observe.traces.sequence import SequenceDiagram, SequenceRow
+from cluster.observe.traces.traffic_ranking import (
     decoding_notice,
     rates_by_subject,
     ticks_per_second,

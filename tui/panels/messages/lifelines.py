@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.observe.stories.sequence import CLIENT
-from cluster.observe.stories.sequence_row import UNFINISHED_HEADS
+from cluster.observe.traces.sequence import CLIENT
+from cluster.observe.traces.sequence_row import UNFINISHED_HEADS
 from cluster.util.glyphs import SETS
 from cluster.util.text_width import text_width
 from tui.draw.frame import CellStyle, Frame, intern_style

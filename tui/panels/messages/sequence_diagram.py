@@ -23,8 +23,8 @@ from msgspec.structs import replace
 
 from cluster.observe.state.incident_accounts import incident_accounts
 from cluster.observe.state.nodes.node_states import node_states
-from cluster.observe.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
-from cluster.observe.stories.sequence_row import UNFINISHED_HEADS
+from cluster.observe.traces.sequence import CLIENT, SequenceDiagram, SequenceRow
+from cluster.observe.traces.sequence_row import UNFINISHED_HEADS
 from cluster.observe.view.node_labels import abbreviate_name, abbreviate_names
 from cluster.util.text_width import text_width
 from cluster.values.members import NodeId
@@ -32,7 +32,7 @@ from tui.draw.frame import CellStyle, Frame, StyleId, intern_style, style_by_id
 from tui.draw.panel import Box, OmittedCount, first_fitting, paint_badge
 from tui.explain.ring_state import ring_state
 from tui.scene import Scene
-from tui.story_selection import ROW_TARGET
+from tui.trace_selection import ROW_TARGET
 
 LANE_GAP_MIN: Final = 8
 LANE_GAP_MAX: Final = 26

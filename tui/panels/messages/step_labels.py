@@ -13,7 +13,7 @@ from collections.abc import Container, Iterator, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from cluster.observe.stories.sequence import CLIENT
+from cluster.observe.traces.sequence import CLIENT
 from cluster.util.grammar import counted
 from cluster.util.text_width import text_width
 from tui.draw.frame import CellStyle

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.observe.stories.story_playback import PLAY_US, ROW_US
+from cluster.observe.traces.playback import PLAY_US, ROW_US
 from cluster.util.grammar import capitalized
 from cluster.util.memo import IdentityCache
 from tui.explain.chapter_story import Section

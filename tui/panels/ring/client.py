@@ -7,7 +7,7 @@ from typing import Final
 from cluster.observe.details.key_copies import KeyCopies
 from cluster.observe.details.key_writes import KeyWrite
 from cluster.observe.state.nodes.liveness import has_exited_since
-from cluster.observe.stories.message_wording import WriteOutcome
+from cluster.observe.traces.message_wording import WriteOutcome
 from cluster.observe.view.key_operation import KeyOperation, KeyOutcome
 from cluster.values.key_names import escape_key
 from cluster.values.replicas import TOMBSTONE

@@ -98,15 +98,15 @@ def arrows_and_legend(
 ) -> tuple[tuple[Arrow, ...], list[StyledText]]:
     """Return the arrows of the messages and the cut links, and the legend entries that explain them."""
     arrows, legend = message_arrows(scene), list[StyledText]()
-    story = scene.story_selection.pictured or playing_trace_and_rows_played(scene)[0]
+    trace = scene.trace_selection.pictured or playing_trace_and_rows_played(scene)[0]
     if (
         arrows
         and location
-        and story
-        and story.key not in ("", location.key)
-        and not is_about_key(story, location.key)
+        and trace
+        and trace.key not in ("", location.key)
+        and not is_about_key(trace, location.key)
     ):
-        if scene.story_selection.pictured is None and pictured_copies(scene, location).nodes:
+        if scene.trace_selection.pictured is None and pictured_copies(scene, location).nodes:
             arrows = ()  # They would point at nodes whose values they don't change.
         # In colour, these arrows would seem to belong to the key that is marked.
         arrows = tuple(arrow._replace(role="faint") for arrow in arrows)

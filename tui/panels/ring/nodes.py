@@ -9,7 +9,7 @@ from cluster.observe.state.data.placement import PartitionLocation, partitions_b
 from cluster.observe.state.masters import master_status_of
 from cluster.observe.state.nodes.agreement import is_live
 from cluster.observe.state.sides import blocked_links
-from cluster.observe.stories.message_wording import ordinal
+from cluster.observe.traces.message_wording import ordinal
 from cluster.util.glyphs import SETS
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import VERSION_LABEL

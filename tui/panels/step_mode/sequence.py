@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MessageSent
-from cluster.observe.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
+from cluster.observe.traces.sequence import CLIENT, SequenceDiagram, SequenceRow
 from cluster.observe.wording.quorums import quorum_rule
 from cluster.sim.stepping import steps as values
 from cluster.sim.stepping.steps import RESPONSE_KINDS, StepMessage, StepNote

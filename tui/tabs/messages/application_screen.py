@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.observe.state.process_ends import short_node_name
-from cluster.observe.stories.process_rows import kind_label
-from cluster.observe.stories.traffic_ranking import TrafficRow, decoding_notice
+from cluster.observe.traces.process_rows import kind_label
+from cluster.observe.traces.traffic_ranking import TrafficRow, decoding_notice
 from cluster.util.glyphs import SETS
 from cluster.util.grammar import counted
 from cluster.util.quantities import format_bytes, short_number

@@ -5,10 +5,15 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.facts.node import MemberChanged
-from cluster.observe.stories.sequence import has_client_request
-from cluster.observe.stories.story import CausalTrace, TraceFilter, TraceStep, concurrent_gossip
-from cluster.observe.stories.story_text import describe_step, summary_sentences, trace_title
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.causal_trace import (
+    CausalTrace,
+    TraceFilter,
+    TraceStep,
+    concurrent_gossip,
+)
+from cluster.observe.traces.sequence import has_client_request
+from cluster.observe.traces.trace_index import TraceIndex
+from cluster.observe.traces.trace_text import describe_step, summary_sentences, trace_title
 from cluster.util.glyphs import SETS
 from cluster.util.grammar import counted, join_spaced
 from tui.chrome.layout import body_box
@@ -16,12 +21,11 @@ from tui.chrome.painter import paint_chrome
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, dim_legend_entries, fit, paint_panel, paste_with_click_targets
 from tui.explain.followed import find_own_read
-from tui.explain.story_pictures import selected_picture
+from tui.explain.listed_pictures import selected_picture
 from tui.explain.time_of_day import format_clock
 from tui.panels.external.traffic import paint_traffic_screen
 from tui.panels.messages.node_traffic import paint_traffic_panel
 from tui.scene import Scene
-from tui.story_selection import displayed_trace, update_saved_traces
 from tui.tabs.messages.application_screen import paint_application_screen
 from tui.tabs.messages.sequence_screen import paint_picture_screen, paint_sequence_screen
 from tui.tabs.messages.true_scale import (
@@ -33,28 +37,29 @@ from tui.tabs.messages.true_scale import (
     paint_trace_diagram,
     symbol_colour_and_priority,
 )
+from tui.trace_selection import displayed_trace, update_saved_traces
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
     box = body_box(width, height)
-    saved = update_saved_traces(scene.story_selection, scene.view, scene.now, scene.followed_key)
-    scene = replace(scene, story_selection=saved)
-    story = displayed_trace(scene.view, scene.now, saved)
+    saved = update_saved_traces(scene.trace_selection, scene.view, scene.now, scene.followed_key)
+    scene = replace(scene, trace_selection=saved)
+    trace = displayed_trace(scene.view, scene.now, saved)
     if scene.view.application.has_traffic:
         paint_application_screen(frame, scene, box)
     elif scene.view.observed.links:
         paint_traffic_screen(frame, scene, box)
     elif picture := selected_picture(scene):
-        paint_picture_screen(frame, scene, picture, story, box)
-    elif story is None and scene.story_selection.only is not None:
-        _paint_no_matching_trace(frame, scene, box, scene.story_selection.only)
-    elif story is None:
+        paint_picture_screen(frame, scene, picture, trace, box)
+    elif trace is None and scene.trace_selection.only is not None:
+        _paint_no_matching_trace(frame, scene, box, scene.trace_selection.only)
+    elif trace is None:
         paint_traffic_panel(frame, scene, box)
-    elif scene.story_selection.true_scale:
-        _paint_time_scaled_trace(frame, scene, story, box)
+    elif scene.trace_selection.true_scale:
+        _paint_time_scaled_trace(frame, scene, trace, box)
     else:
-        paint_sequence_screen(frame, scene, story, box)
+        paint_sequence_screen(frame, scene, trace, box)
     paint_chrome(frame, scene, "messages")
     return frame
 
@@ -65,14 +70,14 @@ def _paint_time_scaled_trace(frame: Frame, scene: Scene, trace: CausalTrace, box
         ("summary", " ".join(summary_sentences(trace, scene.view, find_own_read(scene, trace))), "")
     ]
     is_wide = box.width >= 100
-    step_rows = 3 if trace.find_step(scene.story_selection.step) is not None else int(is_wide)
+    step_rows = 3 if trace.find_step(scene.trace_selection.step) is not None else int(is_wide)
     text_rows = len(summary) + step_rows + 2
     box, below = box.split_bottom(text_rows if box.height - text_rows >= 8 else 0)
     content = box.inset(1, 1)
     if content.height < 2 or content.width < 20:
         return
     picture = lay_out_trace(scene, trace, (0, 0), (content.width, content.height))
-    nearby = concurrent_gossip(traces, trace, scene.now) if scene.story_selection.gossip else []
+    nearby = concurrent_gossip(traces, trace, scene.now) if scene.trace_selection.gossip else []
     gossip = [item for item in nearby if is_message_drawable(picture, item)]
     lanes = Frame(content.width, content.height)
     paint_trace_diagram(lanes, scene, trace, picture, gossip)
@@ -96,8 +101,8 @@ def _diagram_footnotes(scene: Scene, trace: CausalTrace, layout: TraceLayout) ->
     are not shown.
     """
     notes = [f"started at {format_clock(scene, trace.began)}"]
-    if scene.story_selection.only is not None:
-        notes.append(f"only {scene.story_selection.only.display_text}")
+    if scene.trace_selection.only is not None:
+        notes.append(f"only {scene.trace_selection.only.display_text}")
     if trace.more:
         notes.append("later steps are omitted")
     if layout.folded:
@@ -125,7 +130,7 @@ LabelledLine = tuple[str, str, str]
 
 def _details_panel_lines(scene: Scene, trace: CausalTrace, width: int) -> list[LabelledLine]:
     """Return the lines of the Details panel."""
-    step = trace.find_step(scene.story_selection.step)
+    step = trace.find_step(scene.trace_selection.step)
     lines: list[LabelledLine] = []
     if step is not None:
         lines.append(

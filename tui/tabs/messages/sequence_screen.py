@@ -8,17 +8,17 @@ from msgspec.structs import replace
 
 from cluster.facts.node import OperationStarted
 from cluster.observe.state.data.placement import PartitionLocation, locate_partition
-from cluster.observe.stories.sequence import SequenceDiagram
-from cluster.observe.stories.story import CausalTrace
-from cluster.observe.stories.story_list import (
+from cluster.observe.traces.causal_trace import CausalTrace
+from cluster.observe.traces.playback import earlier_period_label, is_caused_by_netsplit
+from cluster.observe.traces.sequence import SequenceDiagram
+from cluster.observe.traces.trace_index import TraceIndex
+from cluster.observe.traces.trace_list import (
     YOURS,
     TraceListEntry,
     list_entry_id,
     trace_list_entries,
 )
-from cluster.observe.stories.story_playback import earlier_period_label, is_caused_by_netsplit
-from cluster.observe.stories.story_text import summarize_trace, summary_sentences, trace_title
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.trace_text import summarize_trace, summary_sentences, trace_title
 from cluster.observe.view.model import ClusterView
 from cluster.util.grammar import counted
 from cluster.util.printable import truncate_label
@@ -27,9 +27,9 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, dim_legend_entries, first_fitting, fit, paint_panel
 from tui.draw.wrapping import wrap
 from tui.explain.followed import diagram_with_values, find_own_read
+from tui.explain.listed_pictures import picture_entries
 from tui.explain.ring_state import ring_state
 from tui.explain.stages import fault_label
-from tui.explain.story_pictures import picture_entries
 from tui.explain.time_of_day import format_clock
 from tui.panels.messages.sequence_diagram import (
     TIME_COLUMNS,
@@ -42,7 +42,7 @@ from tui.panels.messages.sequence_diagram import (
 from tui.panels.ring.band_panel import paint_band_panel
 from tui.panels.stages.stage_picture import paint_stage_picture
 from tui.scene import Scene
-from tui.story_selection import STORY_TARGET, selected_row_index
+from tui.trace_selection import TRACE_TARGET, selected_row_index
 
 LIST_COLUMNS: Final = 24
 LIST_MIN_WIDTH: Final = 100
@@ -53,13 +53,13 @@ PICTURE_MIN_SIZE: Final = (170, 38)
 
 def paint_sequence_screen(frame: Frame, scene: Scene, trace: CausalTrace, box: Box) -> None:
     diagram = diagram_with_values(scene, trace)
-    selection = scene.story_selection
+    selection = scene.trace_selection
     box, below = box.split_bottom(4 if box.height >= 20 else 3)
     has_picture = box.width >= PICTURE_MIN_SIZE[0] and box.height >= PICTURE_MIN_SIZE[1]
     box, position = _paint_list(frame, scene, box, trace, list_entry_id(trace, selection.kept))
     if has_picture:
         box, right = box.split_left(box.width * 3 // 5)
-        pictured = replace(scene, story_selection=replace(selection, pictured=trace))
+        pictured = replace(scene, trace_selection=replace(selection, pictured=trace))
         paint_band_panel(frame, pictured, right, location=_traced_location(scene, trace))
     _paint_sequence(frame, scene, box, trace, diagram, position)
     _paint_explanation(frame, scene, below, trace, diagram)
@@ -87,7 +87,7 @@ def _paint_list(
     """
     if not scene.takes_keys:
         return box, ""
-    index, saved = TraceIndex(scene.view.trace), scene.story_selection.kept
+    index, saved = TraceIndex(scene.view.trace), scene.trace_selection.kept
     entries = trace_list_entries(index, saved, scene.now, trace, picture_entries(scene))
     if box.width >= LIST_MIN_WIDTH:
         left, box = box.split_left(LIST_COLUMNS)
@@ -143,7 +143,7 @@ def _paint_trace_list_entry(frame: Frame, line: Box, entry: TraceListEntry, sele
     label = label or entry.labels[0][: room - 1] + "…"
     frame.text(x, line.y, label, "title" if selected else "", bold=selected)
     row = Box(line.x - 1, line.y, line.width + 2, 1)
-    frame.add_hitbox(*row, f"{STORY_TARGET}{entry.id}")
+    frame.add_hitbox(*row, f"{TRACE_TARGET}{entry.id}")
     if selected:
         frame.text(line.right - 1, line.y, "▸", "title", bold=True)
         highlight_box(frame, row)
@@ -157,7 +157,7 @@ def _paint_sequence(
     diagram: SequenceDiagram,
     position_label: str,
 ) -> None:
-    selected = selected_row_index(diagram, scene.story_selection)
+    selected = selected_row_index(diagram, scene.trace_selection)
     count = len(diagram.rows)
     status = counted(count, "step") if selected is None else f"step {selected + 1} of {count}"
     content = box.inset(1, 1)
@@ -169,8 +169,8 @@ def _paint_sequence(
         notes[0] += f", {period}"
     if omitted:
         notes.append(f"{counted(omitted, 'step')} not in view")
-    if scene.story_selection.only is not None:
-        notes.append(f"only {scene.story_selection.only.display_text}")
+    if scene.trace_selection.only is not None:
+        notes.append(f"only {scene.trace_selection.only.display_text}")
     if idle := count_uninvolved_nodes(scene.view, diagram, lanes):
         notes.append(f"{counted(idle, 'other node')} took no part")
     legend = dim_legend_entries(*notes)
@@ -185,7 +185,7 @@ def _paint_sequence(
 def _paint_explanation(
     frame: Frame, scene: Scene, box: Box, trace: CausalTrace, diagram: SequenceDiagram
 ) -> None:
-    selected = selected_row_index(diagram, scene.story_selection)
+    selected = selected_row_index(diagram, scene.trace_selection)
     if selected is None:
         read = find_own_read(scene, trace)
         heading, sentences = "Summary", summary_sentences(trace, scene.view, read)

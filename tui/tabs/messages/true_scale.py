@@ -30,9 +30,9 @@ from cluster.facts.node import (
     SuspicionRaised,
 )
 from cluster.observe.state.nodes.node_states import node_state
-from cluster.observe.stories.sequence import FAMILY_ROLES
-from cluster.observe.stories.story import CausalTrace, ConcurrentGossip, TraceStep
-from cluster.observe.stories.story_text import step_label
+from cluster.observe.traces.causal_trace import CausalTrace, ConcurrentGossip, TraceStep
+from cluster.observe.traces.sequence import FAMILY_ROLES
+from cluster.observe.traces.trace_text import step_label
 from cluster.observe.view.message_rates import message_family_of
 from cluster.util.glyphs import SETS
 from cluster.util.quantities import latency
@@ -52,7 +52,7 @@ from tui.draw.frame import (
 from tui.draw.panel import fit
 from tui.panels.parts import node_name_colour
 from tui.scene import Scene
-from tui.story_selection import visible_step_range
+from tui.trace_selection import visible_step_range
 
 AT_ONCE_US: Final = 50
 SPREAD: Final = 7
@@ -104,7 +104,7 @@ def lay_out_trace(
     """Lay out the node lanes and the time axis of a trace. `origin` is (x, y) and `size` is (width,
     height), in cells.
     """
-    if scene.story_selection.turned:
+    if scene.trace_selection.turned:
         return _lay_out_rotated(scene, trace, origin, size)
     (x, y), (width, height) = origin, size
     rows = max(1, height - 1)
@@ -113,7 +113,7 @@ def lay_out_trace(
     gap = max(1, min(SPREAD, (rows - 1) // (len(drawn) - 1))) if len(drawn) > 1 else 1
     wide = width >= 100
     end = max(x + 12, x + width - (20 if wide else 12))
-    first, after = visible_step_range(trace, scene.story_selection)
+    first, after = visible_step_range(trace, scene.trace_selection)
     steps = trace.steps[first:after]
     times = [step_time_us(step) for step in steps]
     axis = build_axis_with_breaks(times, x + 8, end, 12 if wide else 8, 14 if wide else 9)
@@ -135,9 +135,9 @@ def _lay_out_rotated(
     room = max(1, width - TIMES - 2)
     drawn = _busiest_nodes(trace, participants, max(1, room // LANE_LEAST))
     gap = min(LANE_MOST, room // len(drawn))
-    first, after = visible_step_range(trace, scene.story_selection)
+    first, after = visible_step_range(trace, scene.trace_selection)
     while after - first > 1 and len(_unique_step_times_us(trace, first, after)) > rows:
-        first, after = visible_step_range(trace, scene.story_selection, after - first - 1)
+        first, after = visible_step_range(trace, scene.trace_selection, after - first - 1)
     times = _unique_step_times_us(trace, first, after)
     item = max(1, min(3, (rows - 1) // max(1, len(times) - 1)))
     axis = EventOrderAxis(times, y + 1, item)
@@ -197,7 +197,7 @@ def paint_trace_diagram(
 
 
 def _steps_related_to_selection(scene: Scene, trace: CausalTrace) -> frozenset[FactId] | None:
-    chosen = scene.story_selection.step
+    chosen = scene.trace_selection.step
     return (
         trace.causes_and_effects(chosen) if chosen is not None and trace.find_step(chosen) else None
     )
@@ -487,7 +487,7 @@ def _paint_step_symbols(
     """Draw a symbol for each step, with a label where one fits. If steps share a cell, only the
     most important step is drawn.
     """
-    chosen, highlighted = scene.story_selection.step, _steps_related_to_selection(scene, trace)
+    chosen, highlighted = scene.trace_selection.step, _steps_related_to_selection(scene, trace)
     cells: dict[tuple[int, int], list[TraceStep]] = {}
     for step in layout.steps:
         across = layout.rows.get(step.fact.node)

@@ -3,7 +3,7 @@
 Invariants
 ----------
 
-- All panels show the same incident, which `cluster.observe.stories.last_failure.leading_incident`
+- All panels show the same incident, which `cluster.observe.traces.last_failure.leading_incident`
   chooses.
 - A live caption is true for its whole picture, and stays until it can have been read. The badge, an
   alarm, the cards, the ring and the strip of stages are never delayed for it.

@@ -16,14 +16,14 @@ from cluster.observe.details.key_writes import key_writes
 from cluster.observe.details.short_values import shortened
 from cluster.observe.fold.episodes.reports import with_reports
 from cluster.observe.fold.episodes.scope import Scope
-from cluster.observe.stories.story import (
+from cluster.observe.traces.causal_trace import (
     LATE_US,
     TraceFilter,
     build_trace,
     trace_roots,
     unreported_message,
 )
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.episodes.model import Episode, Report, WriteExample
 from cluster.observe.view.followed_key import FollowedKey, TracedWrite
 from cluster.values.members import NodeId

@@ -53,7 +53,7 @@ from cluster.observe.fold.episodes.reports import (
 from cluster.observe.fold.episodes.scope import Scope
 from cluster.observe.fold.episodes.snapshots import are_states_known, take_snapshot
 from cluster.observe.state.system import external_system_info_of
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.episodes.log import EpisodeLog, pack_episode, unpack_episode
 from cluster.observe.view.episodes.model import (
     END,

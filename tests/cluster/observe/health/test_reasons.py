@@ -13,7 +13,7 @@ from cluster.observe.fold.fold import fold
 from cluster.observe.health.findings import cluster_state
 from cluster.observe.health.restarts import reason_to_delay_restart
 from cluster.observe.health.verdict import brief_verdict, verdict
-from cluster.observe.stories.story import operation_result
+from cluster.observe.traces.causal_trace import operation_result
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.inputs import RequestRefused, SnapshotQuery, StopCommand
 from cluster.protocol.messages import GetRequest, Precondition, PutRequest, Refusal, RoomRequest
@@ -23,7 +23,7 @@ from masterless.cli.text.status_report import Reason, build_status, predict_outa
 from tests.support.world import World
 from tui.explain.forecast import upcoming_events
 from tui.scene import Scene
-from tui.story_selection import EMPTY_SELECTION, apply_trace_click, update_saved_traces
+from tui.trace_selection import EMPTY_SELECTION, apply_trace_click, update_saved_traces
 
 CONFIG = replace(
     DEMO,
@@ -178,8 +178,8 @@ def test_messages_keeps_the_latest_failed_request_after_it_has_left_the_trace() 
         world.run(0.5)
     view = fold(view, world.facts[start:])
     selection = update_saved_traces(EMPTY_SELECTION, view, world.now, "")
-    story = apply_trace_click(selection, "story/failed", inspected(world)).story
-    assert (story.about, operation_result(story).error) == ("n2", "too many siblings")
+    trace = apply_trace_click(selection, "story/failed", inspected(world)).trace
+    assert (trace.about, operation_result(trace).error) == ("n2", "too many siblings")
     assert not any("flags" in line.text for line in view.events), (
         "Events lists only the cluster's failures"
     )

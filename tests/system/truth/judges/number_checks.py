@@ -22,8 +22,8 @@ from tests.system.truth.runs.delivery import StreamedCluster
 from tests.system.truth.runs.wiretap import Wiretap
 from tui.draw.frame import Frame
 from tui.scene import Scene
-from tui.story_selection import displayed_trace
 from tui.tabs.messages.true_scale import AT_ONCE_US
+from tui.trace_selection import displayed_trace
 
 TIME: Final = r"([\d.]+ m?s)\b"
 _NAMES: Final = r"\bn\d+|room-\d+|answer\d+|\d\d:\d\d:\d\d[.\d]*|\bp(?:50|99)\b|^\d "
@@ -273,7 +273,7 @@ class NumberJudge:
 
     def _messages(self) -> Rules:
         scene, config = self.scene, self.world.config
-        trace = displayed_trace(scene.view, scene.now, scene.story_selection)
+        trace = displayed_trace(scene.view, scene.now, scene.trace_selection)
         began = trace.began
         call = next((c for c in self.tap.calls if (c.at, c.node) == (began, trace.about)), None)
 
@@ -330,7 +330,7 @@ class NumberJudge:
             rf"┆{TIME}": is_gap,
         }
         return {
-            **(axis if scene.story_selection.true_scale else {}),
+            **(axis if scene.trace_selection.true_scale else {}),
             rf"(n\d) → (n\d).*arrived after {TIME}": is_flight,
             rf"(?:”|saved|value|found) after {TIME}": is_result,
             r"(\S+) to n\d\. The key hashes to partition (\d+)": is_partition,

@@ -17,7 +17,7 @@ from cluster.config import MS, SECOND
 from cluster.observe.details.incident_stages import incident_stages
 from cluster.observe.details.key_copies import NodeCopy, snapshot_copies
 from cluster.observe.details.short_values import shortened
-from cluster.observe.stories.sequence import CLIENT
+from cluster.observe.traces.sequence import CLIENT
 from cluster.observe.view.episodes.link_faults import LinkEpisode
 from cluster.observe.view.episodes.model import episode_id_of
 from cluster.protocol.messages import PingReq

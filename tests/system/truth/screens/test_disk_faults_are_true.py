@@ -6,7 +6,7 @@ import pytest
 
 from cluster.config import MS
 from cluster.observe.health.findings import cluster_state
-from cluster.observe.stories import sequence
+from cluster.observe.traces import sequence
 from cluster.values.faults import FAULTS
 from tests.system.truth.judges.picture_checks import PictureCheck
 from tests.system.truth.runs.delivery import StreamedCluster

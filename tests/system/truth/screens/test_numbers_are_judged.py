@@ -13,8 +13,8 @@ from cluster.config import MS
 from tests.system.truth.judges.number_checks import NumberJudge, WatchedCluster, panels
 from tests.tui.story import with_selection
 from tui.scene import Scene
-from tui.story_selection import displayed_trace, select_adjacent_trace
 from tui.tabs.registry import paint_screen
+from tui.trace_selection import displayed_trace, select_adjacent_trace
 
 pytestmark = pytest.mark.slow
 
@@ -51,8 +51,8 @@ def test_the_numbers_of_other_stories_are_true() -> None:
     cluster = WatchedCluster(5, rooms=6, answers_per_s=4, **DEMO).run("kill n4", 3)
     scene = cluster.scene
     for _ in range(10):
-        selection = select_adjacent_trace(scene.view, scene.now, scene.story_selection, 1)
-        scene = replace(scene, story_selection=selection)
+        selection = select_adjacent_trace(scene.view, scene.now, scene.trace_selection, 1)
+        scene = replace(scene, trace_selection=selection)
         for panel in panels(paint_screen("messages", scene, 120, 36)):
             assert not list(NumberJudge(cluster, scene).faults(panel))
 
@@ -76,12 +76,12 @@ def test_the_numbers_of_each_selected_partition_are_true() -> None:
 def test_the_numbers_of_each_step_are_true(true_scale: bool) -> None:
     cluster = WatchedCluster(5, rooms=6, answers_per_s=4, **DEMO).run("kill n4", 3)
     scene, faults = cluster.scene, set()
-    story = scene.story_selection
+    story = scene.trace_selection
     for _ in range(6):
         story = select_adjacent_trace(scene.view, scene.now, story, 1)
         for step in displayed_trace(scene.view, scene.now, story).steps:
             selection = replace(story, step=step.id, true_scale=true_scale)
-            faults |= faults_on(cluster, replace(scene, story_selection=selection), "messages")
+            faults |= faults_on(cluster, replace(scene, trace_selection=selection), "messages")
     assert not faults, "\n".join(sorted(faults))
 
 

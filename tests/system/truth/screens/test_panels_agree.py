@@ -10,9 +10,14 @@ from cluster.config import MS, SECOND
 from cluster.observe.fold.fold import fold
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.rates import current_rate
-from cluster.observe.stories.sequence import sequence_diagram_of
-from cluster.observe.stories.story import CausalTrace, build_trace, operation_result, trace_roots
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.causal_trace import (
+    CausalTrace,
+    build_trace,
+    operation_result,
+    trace_roots,
+)
+from cluster.observe.traces.sequence import sequence_diagram_of
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.message_rates import FAMILY_RATES, message_family_of
 from cluster.observe.view.model import ClusterView, EventLine

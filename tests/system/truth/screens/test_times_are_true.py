@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.config import MS
 from cluster.facts.envelope import Fact
 from cluster.facts.node import HintsDelivered
-from cluster.observe.stories.story import operation_result
+from cluster.observe.traces.causal_trace import operation_result
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.key_requests import KeyRequest
 from cluster.values.members import MemberState, NodeId
@@ -76,7 +76,7 @@ def test_countdown_names_only_the_nodes_that_are_then_declared_dead() -> None:
 
 def test_write_that_returns_to_its_entry_node_takes_the_whole_time() -> None:
     cluster = cluster_of(3, architecture="primary")
-    trace = cluster.scene.story_selection.kept.playing
+    trace = cluster.scene.trace_selection.kept.playing
     times = [step.fact.at for step in trace.steps]
     assert operation_result(trace).took_us == max(times) - min(times)
 

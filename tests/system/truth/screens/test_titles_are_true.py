@@ -15,10 +15,10 @@ from tui.tabs.registry import paint_screen
 )
 def test_only_a_node_behind_a_cut_link_is_across_the_split(steps: tuple, subject: str) -> None:
     cluster = WatchedCluster(5, partitions=8, profile="interactive").run(*steps)
-    selection = cluster.scene.story_selection
+    selection = cluster.scene.trace_selection
     detection = selection.kept.detection
     assert detection.about == subject
-    scene = replace(cluster.scene, story_selection=replace(selection, story=detection))
+    scene = replace(cluster.scene, trace_selection=replace(selection, trace=detection))
     (title,) = (
         line for line in paint_screen("messages", scene, 120, 36).lines() if "Sequence" in line
     )

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND
 from cluster.observe.details.busiest_keys import rank_keys
 from cluster.observe.details.key_detail import KEY_TARGET
-from cluster.observe.stories.story import TraceFilter, build_trace, trace_roots
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.causal_trace import TraceFilter, build_trace, trace_roots
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.protocol.messages import GetRequest, PutRequest
 from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.dashboard.key_tab.key_inspector import CHOOSING_US, KeyInspector

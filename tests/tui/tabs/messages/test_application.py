@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from cluster.observe.stories.process_story import fit_story
+from cluster.observe.traces.process_story import fit_story
 from cluster.observe.view.screen_names import ScreenName
 from cluster.util.text_width import text_width
 from cluster.values.observer.process_messages import AUDIT, LinkMode, MessageCount, MessageOutcome

@@ -14,8 +14,8 @@ from msgspec.structs import replace
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MemberChanged, MessageReceived, MessageSent, OperationFinished
 from cluster.observe.fold.fold import fold
-from cluster.observe.stories.story import STEPS_MAX, CausalTrace, TraceStep
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.causal_trace import STEPS_MAX, CausalTrace, TraceStep
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.trace import Trace
 from cluster.util.grammar import joined
@@ -37,10 +37,10 @@ from tests.tui.traced import death, looked, missed, operations, put, text, told,
 from tui.draw.axis import TimeAxisWithBreaks, build_axis_with_breaks
 from tui.draw.frame import Frame, style_by_id
 from tui.scene import Scene
-from tui.story_selection import TraceSelection, displayed_trace, select_adjacent_step
 from tui.tabs.messages import screen as flow
 from tui.tabs.messages.screen import describe_cause
 from tui.tabs.messages.true_scale import inferred_gossip_lines, lay_out_trace
+from tui.trace_selection import TraceSelection, displayed_trace, select_adjacent_step
 
 SIZES = [(120, 36), (80, 24)]
 
@@ -75,10 +75,10 @@ def test_frame_has_the_requested_size_at_any_time(
     width: int, height: int, scenario: Callable[[], tuple[Fact, ...]], at: int, steps: int
 ) -> None:
     scene = scene_at(at, scenario)
-    selection = scene.story_selection
+    selection = scene.trace_selection
     for _ in range(steps):
         selection = select_adjacent_step(scene.view, at, selection, +1)
-    frame = paint(replace(scene, story_selection=selection), width, height)
+    frame = paint(replace(scene, trace_selection=selection), width, height)
     assert [len(row) for row in frame.chars] == [width] * height
     assert [len(row) for row in frame.inks] == [width] * height
     assert_known_roles(frame)
@@ -86,7 +86,7 @@ def test_frame_has_the_requested_size_at_any_time(
 
 def test_participants_have_lanes_and_other_nodes_are_collapsed() -> None:
     scene = put(0)
-    held = scene.story_selection.story
+    held = scene.trace_selection.trace
     assert held is not None
     shown = text(paint(scene, 120, 36))
     quiet = [name for name in scene.view.nodes if name not in held.participants]
@@ -105,12 +105,12 @@ def test_lost_message_is_crossed_out_and_labelled_inferred() -> None:
 
 def test_selected_step_dims_unrelated_steps() -> None:
     scene = missed()
-    held = scene.story_selection.story
+    held = scene.trace_selection.trace
     assert held is not None
     arrow = next(a for a in held.arrows if a.lost)
 
     def faint(step: object) -> int:
-        frame = paint(replace(scene, story_selection=TraceSelection(held, step)), 120, 36)  # type: ignore[arg-type]
+        frame = paint(replace(scene, trace_selection=TraceSelection(held, step)), 120, 36)  # type: ignore[arg-type]
         return sum(style_by_id(ink).fg == "faint" for row in frame.inks[4:26] for ink in row)
 
     assert faint(arrow.sent) > faint(None)
@@ -126,15 +126,15 @@ def test_selected_step_shows_its_cause_and_effect() -> None:
 
 def test_belief_from_an_untraced_message_names_its_source() -> None:
     scene = death()
-    story = displayed_trace(scene.view, scene.now, scene.story_selection)
-    assert story is not None
+    causal_trace = displayed_trace(scene.view, scene.now, scene.trace_selection)
+    assert causal_trace is not None
     trace = scene.view.trace
     kept = [fact for chunk in trace.chunks for fact in chunk.facts()] + list(trace.tail)
     gossiped = 0
     for fact in kept:
         if isinstance(fact.payload, MemberChanged) and fact.payload.reporter not in (fact.node, ""):
             gossiped += 1
-            cause = describe_cause(story, TraceStep(fact, ()))
+            cause = describe_cause(causal_trace, TraceStep(fact, ()))
             assert cause == f"reported by {fact.payload.reporter} in a message that was not traced"
     assert gossiped
 
@@ -150,10 +150,10 @@ def test_the_picture_does_not_change_within_its_slot() -> None:
 def test_more_lanes_than_rows_are_folded_and_counted() -> None:
     seen, now = view()
     scene = Scene(seen, now)
-    story_ = select_adjacent_step(seen, now, scene.story_selection, +1).story
-    assert isinstance(story_, CausalTrace)
-    picture = lay_out_trace(scene, story_, (0, 3), (80, 4))
-    assert len(picture.rows) + len(picture.folded) == len(story_.participants)
+    trace = select_adjacent_step(seen, now, scene.trace_selection, +1).trace
+    assert isinstance(trace, CausalTrace)
+    picture = lay_out_trace(scene, trace, (0, 3), (80, 4))
+    assert len(picture.rows) + len(picture.folded) == len(trace.participants)
     assert picture.folded
 
 
@@ -202,26 +202,26 @@ def test_clicking_a_lane_selects_its_node() -> None:
 
 def test_untraced_gossip_is_drawn_from_its_source() -> None:
     scene = scene_at(DEAD)
-    story = displayed_trace(scene.view, scene.now, scene.story_selection)
-    assert story is not None
-    ways = inferred_gossip_lines(story)
+    trace = displayed_trace(scene.view, scene.now, scene.trace_selection)
+    assert trace is not None
+    ways = inferred_gossip_lines(trace)
     gossiped = {
         (step.fact.payload.reporter, step.fact.node)
-        for step in story.steps
+        for step in trace.steps
         if isinstance(step.fact.payload, MemberChanged)
         and step.fact.payload.reporter not in ("", step.fact.node)
     }
     assert {(way.source, way.to) for way in ways} == gossiped
     assert gossiped
     assert all(way.received is not None and way.sent <= way.received for way in ways)
-    knew = {step.fact.node: step.fact.at for step in story.steps
+    knew = {step.fact.node: step.fact.at for step in trace.steps
             if isinstance(step.fact.payload, MemberChanged)}  # fmt: skip
     assert all(way.source in knew for way in ways), "a sender must have learned the change first"
-    bare = replace(story, steps=tuple(s for s in story.steps if not is_told(s)))
+    bare = replace(trace, steps=tuple(s for s in trace.steps if not is_told(s)))
     expired = replace(scene, view=replace(scene.view, trace=Trace()))
     frames = [
-        paint(replace(expired, story_selection=TraceSelection(each)), 120, 36)
-        for each in (story, bare)
+        paint(replace(expired, trace_selection=TraceSelection(each)), 120, 36)
+        for each in (trace, bare)
     ]
     with_dots, without = (sum(drawn_row(frame, y) for y in range(36)) for frame in frames)
     assert with_dots > without
@@ -252,7 +252,7 @@ def test_replica_without_traced_messages_is_still_drawn() -> None:
     thin = fold(ClusterView(), kept)
     story = operations(TraceIndex(thin.trace), now)[0]
     assert [name for _, name in story.untraced_replicas] == [copy]
-    scene = Scene(thin, now, faults="all", story_selection=TraceSelection(story))
+    scene = Scene(thin, now, faults="all", trace_selection=TraceSelection(story))
     shown = text(paint(scene, 120, 36))
     assert f"{joined(end.payload.replicas)} stored it" in shown
     quiet = shown.split(" took no part")[0].splitlines()[-1]

@@ -7,10 +7,10 @@ from functools import cache
 
 import pytest
 
-from cluster.observe.stories.story_list import BACKGROUND, trace_list_entries
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.trace_index import TraceIndex
+from cluster.observe.traces.trace_list import BACKGROUND, trace_list_entries
 from tests.tui.tabs.overview.simulated import SimulatedCluster
-from tui.explain.story_pictures import picture_entries
+from tui.explain.listed_pictures import picture_entries
 from tui.scene import Scene
 from tui.tabs.messages.screen import paint
 
@@ -34,7 +34,7 @@ def scene_after(*steps: str | int) -> Scene:
     ],
 )
 def test_the_detection_is_about_the_subject_of_the_incident(steps: tuple, subject: str) -> None:
-    detection = scene_after(*steps).story_selection.kept.detection
+    detection = scene_after(*steps).trace_selection.kept.detection
     assert detection is not None
     assert detection.about == subject
 
@@ -42,14 +42,14 @@ def test_the_detection_is_about_the_subject_of_the_incident(steps: tuple, subjec
 def test_the_detection_omits_an_earlier_failure_of_the_same_node() -> None:
     cluster = SimulatedCluster(partitions=8, profile="interactive")
     scene = cluster.run("pause n2", 3, "resume n2", 1, "isolate n2", 2).scene
-    detection = scene.story_selection.kept.detection
+    detection = scene.trace_selection.kept.detection
     assert detection is not None
     assert detection.began >= scene.view.incidents[-1].began
 
 
 def test_a_failure_is_listed_under_one_heading_and_each_stage_once() -> None:
     scene = scene_after("kill n4", 4)
-    saved, index = scene.story_selection.kept, TraceIndex(scene.view.trace)
+    saved, index = scene.trace_selection.kept, TraceIndex(scene.view.trace)
     entries = trace_list_entries(index, saved, scene.now, None, picture_entries(scene))
     failure = [entry for entry in entries if entry.group != BACKGROUND]
     assert len({entry.group for entry in failure}) == 1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.observe.stories.message_terms import labels_for_message_kind
+from cluster.observe.traces.message_terms import labels_for_message_kind
 
 
 @pytest.mark.parametrize(

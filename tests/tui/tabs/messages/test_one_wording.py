@@ -24,8 +24,8 @@ from cluster.values.members import NodeId
 from tui.dashboard.selection import Selection, apply_click, apply_shortcut
 from tui.own_requests import OwnRequests
 from tui.scene import Scene
-from tui.story_selection import STORY_TARGET
 from tui.tabs.registry import paint_screen
+from tui.trace_selection import TRACE_TARGET
 
 N2 = NodeId("n2")
 
@@ -123,7 +123,7 @@ def test_arrow_keys_reach_the_pictures_of_the_latest_incident(width: int, height
     scene, selection, titles = after_a_kill(), Selection(screen="messages"), set()
     for _ in range(12):
         selection = apply_shortcut(selection, "right", scene.view, scene.now)
-        text = text_of("messages", replace(scene, story_selection=selection.look), width, height)
+        text = text_of("messages", replace(scene, trace_selection=selection.look), width, height)
         titles.update(re.findall(r"╭ (\w+) n4 killed", text))
     assert titles >= {"Rejoin", "Converged"}
 
@@ -131,8 +131,8 @@ def test_arrow_keys_reach_the_pictures_of_the_latest_incident(width: int, height
 @pytest.mark.slow
 def test_click_opens_a_picture_and_escape_closes_it() -> None:
     scene = after_a_kill()
-    target = f"{STORY_TARGET}{scene.view.incidents[0].began} back"
+    target = f"{TRACE_TARGET}{scene.view.incidents[0].began} back"
     selection = apply_click(Selection(screen="messages"), target, scene.view)
-    assert "╭ Rejoin" in text_of("messages", replace(scene, story_selection=selection.look))
+    assert "╭ Rejoin" in text_of("messages", replace(scene, trace_selection=selection.look))
     selection = apply_shortcut(selection, "back", scene.view, scene.now)
     assert (selection.screen, selection.look.picture) == ("messages", "")

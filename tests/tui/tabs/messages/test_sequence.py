@@ -22,15 +22,10 @@ from cluster.facts.node import (
 from cluster.observe.fold.fold import fold
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.state.nodes.agreement import live_observers, split_sides
-from cluster.observe.stories.message_wording import ordinal
-from cluster.observe.stories.sequence import CLIENT, SequenceDiagram, sequence_diagram_of
-from cluster.observe.stories.story_playback import (
-    NO_STORIES,
-    ROW_US,
-    SavedTraces,
-    refresh_saved_traces,
-)
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.message_wording import ordinal
+from cluster.observe.traces.playback import NO_TRACES, ROW_US, SavedTraces, refresh_saved_traces
+from cluster.observe.traces.sequence import CLIENT, SequenceDiagram, sequence_diagram_of
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.trace import Trace
 from cluster.protocol.messages import GetRequest, PutRequest
@@ -45,14 +40,14 @@ from tui.explain.followed import highlighted_key, message_arrows
 from tui.panels.messages.node_traffic import paint_traffic_panel
 from tui.panels.messages.sequence_diagram import _paint_node_roles, choose_lifelines
 from tui.scene import Scene
-from tui.story_selection import ROW_TARGET, TraceSelection, displayed_trace
 from tui.tabs.messages.screen import paint
+from tui.trace_selection import ROW_TARGET, TraceSelection, displayed_trace
 
 
 def diagram_of(scene: Scene) -> SequenceDiagram:
-    story = displayed_trace(scene.view, scene.now, scene.story_selection)
-    assert story is not None
-    return sequence_diagram_of(story, scene.view)
+    trace = displayed_trace(scene.view, scene.now, scene.trace_selection)
+    assert trace is not None
+    return sequence_diagram_of(trace, scene.view)
 
 
 def panel(scene: Scene, width: int = 62, height: int = 14) -> Frame:
@@ -66,8 +61,8 @@ def playing(scene: Scene, rows: int) -> Scene:
     number of diagram rows shown so far.
     """
     since = scene.now - (rows - 1) * ROW_US
-    kept = SavedTraces(scene.now, playing=scene.story_selection.story, playing_since=since)
-    return replace(scene, story_selection=TraceSelection(kept=kept))
+    kept = SavedTraces(scene.now, playing=scene.trace_selection.trace, playing_since=since)
+    return replace(scene, trace_selection=TraceSelection(kept=kept))
 
 
 def last_write(world: World) -> Scene:
@@ -75,7 +70,7 @@ def last_write(world: World) -> Scene:
     world.run(1)
     view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
     story = operations(TraceIndex(view.trace), world.now)[0]
-    return Scene(view, world.now, story_selection=TraceSelection(story))
+    return Scene(view, world.now, trace_selection=TraceSelection(story))
 
 
 @cache
@@ -88,16 +83,16 @@ def large_cluster() -> Scene:
 
 def test_every_traced_message_is_one_arrow_between_its_sender_and_receiver() -> None:
     for scene in (put(0), put(1), missed()):
-        assert scene.story_selection.story is not None
+        assert scene.trace_selection.trace is not None
         sent = [
             (step.id, step.fact.node, step.fact.payload.to)
-            for step in scene.story_selection.story.steps
+            for step in scene.trace_selection.trace.steps
             if isinstance(step.fact.payload, MessageSent)
         ]
         arrows = [row for row in diagram_of(scene).rows if row.is_arrow]
         assert (arrows[0].source, arrows[0].shape) == (CLIENT, "request")
         between_nodes = [row for row in arrows if CLIENT not in (row.source, row.target)]
-        departures = {arrow.received: arrow.sent for arrow in scene.story_selection.story.arrows}
+        departures = {arrow.received: arrow.sent for arrow in scene.trace_selection.trace.arrows}
         drawn = [
             (departures.get(row.fact.id, row.fact.id), row.source, row.target)
             for row in between_nodes
@@ -120,9 +115,9 @@ def test_forwarded_write_with_an_untraced_start_has_no_client() -> None:
     world = World(5, seed=6)
     world.until(world.agreed, 20, "one view")
     world.run(2)
-    story = put(0).story_selection.story
-    assert story is not None
-    request = story.steps[0].fact.payload
+    trace = put(0).trace_selection.trace
+    assert trace is not None
+    request = trace.steps[0].fact.payload
     assert isinstance(request, OperationStarted)
     entry = next(name for name in put(0).view.nodes if name not in request.owners)
     world.call(entry, PutRequest(KEY, b"red"))
@@ -170,9 +165,9 @@ def test_short_diagram_scrolls_to_the_selected_step() -> None:
 @pytest.mark.slow
 def test_large_cluster_has_lifelines_only_for_the_participants() -> None:
     scene = large_cluster()
-    assert scene.story_selection.story is not None
+    assert scene.trace_selection.trace is not None
     lanes = choose_lifelines(scene, diagram_of(scene), 200)
-    assert {lane.name for lane in lanes} == {CLIENT, *scene.story_selection.story.participants}
+    assert {lane.name for lane in lanes} == {CLIENT, *scene.trace_selection.trace.participants}
     assert len(lanes) <= 5
 
 
@@ -346,9 +341,9 @@ def test_a_refuted_suspicion_is_neither_a_failure_nor_the_default_story() -> Non
     suspected = scene_at(KILLED + SECOND, paused_story)
     assert "suspicion of n4" in text(paint(suspected, 120, 36))
     refuted = scene_at(KILLED + 3 * SECOND, paused_story)
-    kept = refresh_saved_traces(NO_STORIES, refuted.view, refuted.now, "")
-    kept = replace(kept, playing=put(0).story_selection.story)
-    frame = text(paint(replace(refuted, story_selection=TraceSelection(kept=kept)), 120, 36))
+    kept = refresh_saved_traces(NO_TRACES, refuted.view, refuted.now, "")
+    kept = replace(kept, playing=put(0).trace_selection.trace)
+    frame = text(paint(replace(refuted, trace_selection=TraceSelection(kept=kept)), 120, 36))
     assert "Detection" in frame
     assert f"Sequence put {KEY.decode()}" in frame
 

@@ -8,8 +8,8 @@ from contextlib import ExitStack
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
-from cluster.observe.stories.message_wording import ordinal
-from cluster.observe.stories.sequence import CLIENT
+from cluster.observe.traces.message_wording import ordinal
+from cluster.observe.traces.sequence import CLIENT
 from cluster.util.memo import IdentityCache
 from cluster.util.text_width import text_width, to_cells
 from tui.draw.frame import Frame

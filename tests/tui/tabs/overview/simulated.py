@@ -19,7 +19,7 @@ from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
 from tui.draw.frame import ClickRegion, Frame, ScreenLink
 from tui.scene import Scene
-from tui.story_selection import EMPTY_SELECTION, update_saved_traces
+from tui.trace_selection import EMPTY_SELECTION, update_saved_traces
 
 
 class SimulatedCluster:
@@ -33,7 +33,7 @@ class SimulatedCluster:
 
     @property
     def scene(self) -> Scene:
-        return Scene(self.view, self.now, faults="all", story_selection=self._selection)
+        return Scene(self.view, self.now, faults="all", trace_selection=self._selection)
 
     def observed(self, fact: Fact) -> Fact | None:
         """Return a fact as the dashboard receives it, or None if it doesn't."""

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.client.demo_key.writer import VALUES
 from cluster.config import MS, ArchitectureName
-from cluster.observe.stories.story_playback import ROW_US
+from cluster.observe.traces.playback import ROW_US
 from cluster.observe.view.followed_key import FollowedKey, ObservedCopy
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.util.glyphs import ascii_only

@@ -13,7 +13,7 @@ from cluster.facts.node import HintStored
 from cluster.observe.health.advice import operator_advice
 from cluster.observe.health.verdict import brief_verdict
 from cluster.observe.state.incident_accounts import incident_accounts
-from cluster.observe.stories.sequence import operation_label_variants
+from cluster.observe.traces.sequence import operation_label_variants
 from cluster.protocol.store.ring import partition_of
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.values.key_requests import KeyRequest

@@ -126,7 +126,7 @@ def test_the_messages_of_the_detection_are_those_of_the_drawn_incident() -> None
     stage = apply_click(ON_TAB, f"{STAGE_TARGET}dead", view).stage
     story = with_story_of_drawn_stage(
         Scene(view, world.now, selection=TabSelection(stage=stage)), view
-    ).story
+    ).trace
     assert story is not None
     assert (story.subject, story.about) == ("accusation", "n2")
     (incident,) = view.incidents
@@ -135,7 +135,7 @@ def test_the_messages_of_the_detection_are_those_of_the_drawn_incident() -> None
     assert (
         with_story_of_drawn_stage(
             Scene(later, world.now, selection=TabSelection(stage=stage)), later
-        ).story
+        ).trace
         is None
     )
 

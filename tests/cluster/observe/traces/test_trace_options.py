@@ -11,8 +11,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.observe.stories.story import TraceFilter, build_trace, concurrent_gossip, trace_roots
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.causal_trace import (
+    TraceFilter,
+    build_trace,
+    concurrent_gossip,
+    trace_roots,
+)
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.model import Simulated
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_known_roles, footer_text
@@ -22,7 +27,9 @@ from tui.dashboard.selection import Selection, apply_shortcut
 from tui.draw.axis import TimeAxisWithBreaks
 from tui.keymap import SCREENS
 from tui.scene import Scene
-from tui.story_selection import (
+from tui.tabs.messages.screen import paint
+from tui.tabs.messages.true_scale import is_message_drawable, lay_out_trace, step_time_us
+from tui.trace_selection import (
     EMPTY_SELECTION,
     ZOOM_LEAST,
     ZOOMS,
@@ -34,19 +41,17 @@ from tui.story_selection import (
     visible_step_range,
     zoom_in_on_step,
 )
-from tui.tabs.messages.screen import paint
-from tui.tabs.messages.true_scale import is_message_drawable, lay_out_trace, step_time_us
 
 
 def test_key_filter_skips_stories_of_other_keys() -> None:
     scene = put(0)
-    trace_selection = toggle_trace_filter(scene.view, scene.now, scene.story_selection)
+    trace_selection = toggle_trace_filter(scene.view, scene.now, scene.trace_selection)
     assert trace_selection.only == TraceFilter("operation", "room:7/a1")
     keys: set[str] = set()
     for _ in range(12):
         trace_selection = select_adjacent_trace(scene.view, scene.now, trace_selection, -1)
-        assert trace_selection.story is not None
-        keys.add(trace_selection.story.key)
+        assert trace_selection.trace is not None
+        keys.add(trace_selection.trace.key)
     assert keys == {"room:7/a1"}
     assert toggle_trace_filter(scene.view, scene.now, trace_selection).only is None, (
         "the same key shows all again"
@@ -69,7 +74,7 @@ def test_node_filter_shows_only_its_suspicions() -> None:
 
 def test_filter_without_matches_explains_how_to_clear_it() -> None:
     scene = looked(death(), only=TraceFilter("operation", "nobody/wrote/this"))
-    assert displayed_trace(scene.view, scene.now, scene.story_selection) is None
+    assert displayed_trace(scene.view, scene.now, scene.trace_selection) is None
     screen_text = text(paint(scene, 80, 24))
     assert "no story about nobody/wrote/this" in screen_text
     assert "Press f to show all stories" in screen_text
@@ -77,11 +82,11 @@ def test_filter_without_matches_explains_how_to_clear_it() -> None:
 
 def test_only_drawn_gossip_is_counted() -> None:
     scene = looked(death(), gossip=True, true_scale=True)
-    story = displayed_trace(scene.view, scene.now, scene.story_selection)
-    assert story is not None
-    near = concurrent_gossip(TraceIndex(scene.view.trace), story, scene.now)
+    trace = displayed_trace(scene.view, scene.now, scene.trace_selection)
+    assert trace is not None
+    near = concurrent_gossip(TraceIndex(scene.view.trace), trace, scene.now)
     assert near, "the nodes gossiped meanwhile"
-    picture = lay_out_trace(scene, story, (0, 2), (120, 20))
+    picture = lay_out_trace(scene, trace, (0, 2), (120, 20))
     assert isinstance(picture.axis, TimeAxisWithBreaks)
     outside = [w for w in near if not picture.axis.covers(w.sent.hlc)]
     assert outside, "some of it in what the axis leaves out"
@@ -90,9 +95,9 @@ def test_only_drawn_gossip_is_counted() -> None:
 
 def test_vertical_layout_has_one_ordered_row_per_time() -> None:
     scene = looked(missed(), turned=True, true_scale=True)
-    story = scene.story_selection.story
-    assert story is not None
-    picture = lay_out_trace(scene, story, (0, 2), (120, 28))
+    trace = scene.trace_selection.trace
+    assert trace is not None
+    picture = lay_out_trace(scene, trace, (0, 2), (120, 28))
     rows = [picture.axis.column(step_time_us(step)) for step in picture.steps]
     assert rows == sorted(rows)
     assert len(set(rows)) == len({step_time_us(step) for step in picture.steps})
@@ -101,42 +106,42 @@ def test_vertical_layout_has_one_ordered_row_per_time() -> None:
 
 def test_short_vertical_layout_includes_the_selected_step() -> None:
     scene = looked(death(), turned=True)
-    story = displayed_trace(scene.view, scene.now, scene.story_selection)
-    assert story is not None
-    for step in story.steps:
-        near = looked(scene, story=story, step=step.id)
-        picture = lay_out_trace(near, story, (0, 2), (80, 5))
+    trace = displayed_trace(scene.view, scene.now, scene.trace_selection)
+    assert trace is not None
+    for step in trace.steps:
+        near = looked(scene, trace=trace, step=step.id)
+        picture = lay_out_trace(near, trace, (0, 2), (80, 5))
         assert step in picture.steps
         assert picture.bottom <= 6
 
 
 def test_zoom_keeps_the_selected_step_and_cycles_back() -> None:
     scene = missed()
-    trace_selection, story = scene.story_selection, scene.story_selection.story
-    assert story is not None
+    trace_selection, trace = scene.trace_selection, scene.trace_selection.trace
+    assert trace is not None
     seen: list[int] = []
     for _ in range(ZOOMS):
         trace_selection = zoom_in_on_step(scene.view, scene.now, trace_selection)
-        first, after = visible_step_range(story, trace_selection)
+        first, after = visible_step_range(trace, trace_selection)
         assert (
             first
-            <= [step.id for step in story.steps].index(scene.story_selection.step or story.root)
+            <= [step.id for step in trace.steps].index(scene.trace_selection.step or trace.root)
             < after
         )
         seen.append(after - first)
         if not trace_selection.zoom:
             break
     assert trace_selection.zoom == 0
-    assert seen[0] < len(story.steps) == seen[-1]
+    assert seen[0] < len(trace.steps) == seen[-1]
     assert seen[0] >= ZOOM_LEAST
 
 
 def test_escape_clears_the_story_then_the_filter_then_leaves_the_screen() -> None:
     scene = missed()
-    selection = Selection(screen="messages", look=scene.story_selection)
+    selection = Selection(screen="messages", look=scene.trace_selection)
     selection = apply_shortcut(selection, "only", scene.view, scene.now)
     selection = apply_shortcut(selection, "back", scene.view, scene.now)
-    assert selection.look.story is None
+    assert selection.look.trace is None
     assert selection.look.only is not None
     selection = apply_shortcut(selection, "back", scene.view, scene.now)
     assert selection.look == EMPTY_SELECTION
@@ -157,7 +162,7 @@ def test_story_paints_after_any_keys_at_any_size(
     selection = Selection(screen="messages", look=TraceSelection())
     for action in pressed:
         selection = replace(apply_shortcut(selection, action, seen, now), screen="messages")
-    scene = Scene(seen, now, faults="all", story_selection=selection.look)
+    scene = Scene(seen, now, faults="all", trace_selection=selection.look)
     assert_known_roles(paint(scene, width, height))
 
 

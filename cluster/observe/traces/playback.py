@@ -2,7 +2,7 @@
 
 The trace covers only a few seconds, which is less than a person needs to read one story. The
 dashboard therefore passes `SavedTraces` from frame to frame through `refresh_saved_traces`. A caller
-without that state, such as an export, starts from `NO_STORIES` and gets a story that depends only
+without that state, such as an export, starts from `NO_TRACES` and gets a story that depends only
 on the view and the time.
 """
 
@@ -20,14 +20,12 @@ from cluster.facts.node import HintStored, OperationFinished, OperationStarted
 from cluster.observe.state.holds import held_timers
 from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
 from cluster.observe.state.nodes.agreement import is_live
-from cluster.observe.stories.affected_requests import (
+from cluster.observe.traces.affected_requests import (
     failed_requests,
     impaired_requests,
     is_cluster_failure,
 )
-from cluster.observe.stories.last_failure import leading_incident
-from cluster.observe.stories.sequence import has_client_request, sequence_diagram_of
-from cluster.observe.stories.story import (
+from cluster.observe.traces.causal_trace import (
     FRESH_US,
     LULL_US,
     SETTLED_US,
@@ -39,7 +37,9 @@ from cluster.observe.stories.story import (
     reported_member_states,
     trace_roots,
 )
-from cluster.observe.stories.trace_index import TraceIndex, suspected_member
+from cluster.observe.traces.last_failure import leading_incident
+from cluster.observe.traces.sequence import has_client_request, sequence_diagram_of
+from cluster.observe.traces.trace_index import TraceIndex, suspected_member
 from cluster.observe.view.episodes.model import EpisodeId, episode_id_of
 from cluster.observe.view.model import ClusterView
 from cluster.util.memo import IdentityCache
@@ -55,7 +55,7 @@ REFRESH_US: Final = 200_000
 """Microseconds between searches of the trace, unless new facts are expected."""
 CANDIDATES_MAX: Final = 24
 """Number of recent operations among which the most instructive one is chosen."""
-USER_STORIES_MAX: Final = 4
+USER_TRACES_MAX: Final = 4
 RECENT_US: Final = 2_500_000
 """Length in microseconds of the newest part of the trace, which is searched first because unpacking
 the whole trace delays a frame.
@@ -95,7 +95,7 @@ class SavedTraces(Struct, frozen=True):
     """The latest traced request that failed or was invalid."""
 
 
-NO_STORIES: Final = SavedTraces()
+NO_TRACES: Final = SavedTraces()
 _FROM_SCRATCH: Final = IdentityCache[SavedTraces](8)
 _BEST: Final = IdentityCache[CausalTrace](8)
 
@@ -252,9 +252,9 @@ def _latest_failed_request(saved: SavedTraces, view: ClusterView, now: int) -> C
     for root in islice(index.failed_request_starts(), CANDIDATES_MAX):
         if known is not None and root.at < known.began:
             break
-        story = build_trace(index, root, now)
-        if root.at <= now and has_client_request(story) and operation_result(story):
-            return _more_complete_trace(known, story)
+        trace = build_trace(index, root, now)
+        if root.at <= now and has_client_request(trace) and operation_result(trace):
+            return _more_complete_trace(known, trace)
     return known
 
 
@@ -272,15 +272,15 @@ def _more_complete_trace(old: CausalTrace | None, new: CausalTrace) -> CausalTra
 def _user_operation_traces(
     saved_traces: tuple[CausalTrace, ...], index: TraceIndex, now: int, key: str
 ) -> tuple[CausalTrace, ...]:
-    latest = {(operation_kind(story), story.key): story for story in saved_traces}
+    latest = {(operation_kind(trace), trace.key): trace for trace in saved_traces}
     topic = TraceFilter("operation", key)
-    for root in reversed(trace_roots(index, now, USER_STORIES_MAX, topic)):
-        story = build_trace(index, root, now)
-        slot = operation_kind(story), story.key
+    for root in reversed(trace_roots(index, now, USER_TRACES_MAX, topic)):
+        trace = build_trace(index, root, now)
+        slot = operation_kind(trace), trace.key
         old = latest.get(slot)
-        if has_client_request(story) and (old is None or old.began <= story.began):
-            latest[slot] = _more_complete_trace(old, story)
-    return tuple(sorted(latest.values(), key=lambda story: story.began)[-USER_STORIES_MAX:])
+        if has_client_request(trace) and (old is None or old.began <= trace.began):
+            latest[slot] = _more_complete_trace(old, trace)
+    return tuple(sorted(latest.values(), key=lambda trace: trace.began)[-USER_TRACES_MAX:])
 
 
 def _detection_trace(
@@ -308,10 +308,10 @@ def _detection_trace(
     ]
     if not reports:
         return known
-    story = build_trace(index, min(reports, key=lambda fact: fact.at), now)
-    if known is not None and story.began > known.began:
+    trace = build_trace(index, min(reports, key=lambda fact: fact.at), now)
+    if known is not None and trace.began > known.began:
         return known  # The trace has dropped the start of the detection.
-    return _more_complete_trace(known, story)
+    return _more_complete_trace(known, trace)
 
 
 def _next_trace_and_start_us(
@@ -334,7 +334,7 @@ def _next_trace_and_start_us(
     )
     own = [s for s in user_operations if is_about_key(s, key) and changed_at <= s.began <= now]
     if own:
-        known = {story.root for story in saved.user_operations}
+        known = {trace.root for trace in saved.user_operations}
         current = next((s for s in own if playing is not None and s.root == playing.root), None)
         if current is not None and running and own[-1].root in known:
             return current, since
@@ -354,8 +354,8 @@ def _next_trace_and_start_us(
     has_failure = any(not incident.ended for incident in incident_accounts(view, now))
     traced_from = max(changed_at, _last_stream_opened_at(view))
     earliest = max(traced_from, since - (FRESH_US if has_failure else RECENT_US))
-    story = _example_request(view, now, range(earliest, since - SETTLED_US + 1), playing)
-    return story or _fallback_trace(
+    trace = _example_request(view, now, range(earliest, since - SETTLED_US + 1), playing)
+    return trace or _fallback_trace(
         TraceIndex(view.trace), saved.detection, since, traced_from, now
     ), since
 
@@ -379,9 +379,9 @@ def _example_request(
     follows_failure = previous is not None and is_cluster_failure(operation_result(previous))
     others = [start for start in starts if start not in failed]
     for group in ([] if follows_failure else failed, *impaired_requests(view, now, others), others):
-        story = best_example_trace(index, group, now)
-        if story is not None and has_client_request(story) and operation_result(story):
-            return story
+        trace = best_example_trace(index, group, now)
+        if trace is not None and has_client_request(trace) and operation_result(trace):
+            return trace
     return best_example_trace(index, starts, now)
 
 
@@ -424,8 +424,8 @@ def _fallback_trace(
     until = playback_us - SETTLED_US
     since = max(last_change_us, until - FRESH_US)
     operations = (fact for fact in index.operation_starts() if since <= fact.at <= until)
-    if (story := best_example_trace(index, operations, now)) is not None:
-        return story
+    if (trace := best_example_trace(index, operations, now)) is not None:
+        return trace
     if detection is not None and SETTLED_US <= now - detection.began < FRESH_US:
         return detection
     probes = (
@@ -435,10 +435,10 @@ def _fallback_trace(
         if f.at <= until
     )
     stories = (build_trace(index, root, now) for root in islice(probes, CANDIDATES_MAX))
-    story = max(stories, key=lambda story: len(story.arrows), default=None)
-    if story is None and playback_us < now:  # Nothing had been traced when this period began.
+    trace = max(stories, key=lambda trace: len(trace.arrows), default=None)
+    if trace is None and playback_us < now:  # Nothing had been traced when this period began.
         return _fallback_trace(index, detection, now, last_change_us, now)
-    return story
+    return trace
 
 
 def best_example_trace(
@@ -464,8 +464,8 @@ def _highest_scoring_trace(index: TraceIndex, roots: list[Fact], now: int) -> Ca
     for bound, order in sorted(bounds, reverse=True):
         if built and (bound, order) < max(built):
             break
-        story = build_trace(index, roots[-order], now)
-        built[_example_quality_score(story), order] = story
+        trace = build_trace(index, roots[-order], now)
+        built[_example_quality_score(trace), order] = trace
     return built[max(built)]
 
 

@@ -30,16 +30,23 @@ from cluster.facts.node import (
     SiblingsKept,
 )
 from cluster.observe.state.system import engine_info
-from cluster.observe.stories.copy_rows import CopyRows
-from cluster.observe.stories.disk_rows import (
+from cluster.observe.traces.causal_trace import (
+    LEARNERS_MAX,
+    CausalTrace,
+    MessageArrow,
+    failure_reason,
+    operation_kind,
+)
+from cluster.observe.traces.copy_rows import CopyRows
+from cluster.observe.traces.disk_rows import (
     REPLICATION,
     disk_faults_during,
     rejecting_nodes,
     with_disk_faults,
 )
-from cluster.observe.stories.interruptions import stopped_coordinators, with_stops
-from cluster.observe.stories.message_terms import labels_for_message_kind
-from cluster.observe.stories.message_wording import (
+from cluster.observe.traces.interruptions import stopped_coordinators, with_stops
+from cluster.observe.traces.message_terms import labels_for_message_kind
+from cluster.observe.traces.message_wording import (
     NO_VALUES,
     WRITE_OUTCOMES,
     KnownValues,
@@ -49,26 +56,19 @@ from cluster.observe.stories.message_wording import (
     unanswered_ping_labels,
     with_value,
 )
-from cluster.observe.stories.quorum_count import (
+from cluster.observe.traces.quorum_count import (
     FORWARDS,
     REPLICA_RESPONSES,
     RESULTS,
     QuorumCount,
     count_copies,
 )
-from cluster.observe.stories.sequence_row import (
+from cluster.observe.traces.sequence_row import (
     CLIENT,
     RowKind,
     SequenceRow,
     annotation_row,
     dim_note_row,
-)
-from cluster.observe.stories.story import (
-    LEARNERS_MAX,
-    CausalTrace,
-    MessageArrow,
-    failure_reason,
-    operation_kind,
 )
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.message_rates import message_family_of
@@ -265,7 +265,7 @@ class _OperationRowBuilder:
         values: KnownValues,
         corrupt: tuple[NodeId, ...],
     ) -> None:
-        self._story = trace
+        self._trace = trace
         self._values = values
         self._architecture = architecture
         self._arrows = {arrow.sent: arrow for arrow in trace.arrows}
@@ -313,16 +313,16 @@ class _OperationRowBuilder:
         )
 
     def node_roles(self) -> dict[NodeId, str]:
-        if self._story.subject != "operation":
+        if self._trace.subject != "operation":
             return {}
         masterless = self._architecture == "masterless"
-        written = [arrow.to for arrow in self._story.arrows if arrow.kind == "replicawrite"]
+        written = [arrow.to for arrow in self._trace.arrows if arrow.kind == "replicawrite"]
         roles = dict.fromkeys(written, "fallback" if masterless else "replica")
         roles |= dict.fromkeys(self._owners, "replica")
         roles |= dict.fromkeys(self.hints, "fallback")
         if self._architecture == "primary":
             roles = dict.fromkeys((*roles, *self._workers), "worker")
-        roles[self._story.about] = "entry point"
+        roles[self._trace.about] = "entry point"
         succeeded = self._result is not None and self._result.outcome in ("ok", "absent")
         if masterless or succeeded:
             roles[self._coordinator] = "coordinator" if masterless else "master"
@@ -330,12 +330,12 @@ class _OperationRowBuilder:
 
     def build_rows(self) -> Iterator[SequenceRow]:
         decided, working = False, set(self._workers)
-        replicating = {a.sent.node for a in self._story.arrows if a.kind == "replicawrite"}
-        for step in self._story.steps:
+        replicating = {a.sent.node for a in self._trace.arrows if a.kind == "replicawrite"}
+        for step in self._trace.steps:
             fact = step.fact
             yield from self._copies.unreported_before(fact)
             match fact.payload:
-                case OperationStarted() as request if fact.id == self._story.root:
+                case OperationStarted() as request if fact.id == self._trace.root:
                     yield self._request_row(fact, request)
                 case MessageSent() | MessageReceived() | CopyStored():
                     yield from self._message_or_disk_rows(fact)
@@ -350,7 +350,7 @@ class _OperationRowBuilder:
                         yield self._outcome_row(fact, result)
                     elif not decided and result.replicas:
                         yield self._untraced_note_row(fact, result)
-                    if fact.node == self._story.about and self._has_client:
+                    if fact.node == self._trace.about and self._has_client:
                         yield self._response_row(fact, result)
                 case _:
                     yield from self._note_rows(fact)
@@ -403,10 +403,10 @@ class _OperationRowBuilder:
 
     def _node_message_row(self, fact: Fact, arrow: MessageArrow) -> SequenceRow:
         row, value = _message_row(fact, arrow), self._values.written
-        if arrow.received is None and not arrow.lost and not self._story.more:
+        if arrow.received is None and not arrow.lost and not self._trace.more:
             row = replace(row, in_flight=True)  # A truncated trace might only omit the arrival.
         # A forwarded update or delete has only the change, whereas a replica receives the resulting value.
-        forwards_value = arrow.kind in FORWARDS and operation_kind(self._story) == "put"
+        forwards_value = arrow.kind in FORWARDS and operation_kind(self._trace) == "put"
         if arrow.kind in REPLICATION or forwards_value:
             named = with_value(row.labels, value)
             row = replace(row, labels=(*named, *row.labels), value_labels=named)
@@ -441,7 +441,7 @@ class _OperationRowBuilder:
 
     def _is_fallback(self, node: NodeId) -> bool:
         """Return whether a node gets the write as a hint. Its own report of that can be missing."""
-        is_write = self._story.subject == "operation" and operation_kind(self._story) != "get"
+        is_write = self._trace.subject == "operation" and operation_kind(self._trace) != "get"
         if is_write and self._architecture == "masterless" and self._owners:
             return node not in self._owners
         return node in self.hints
@@ -452,7 +452,7 @@ class _OperationRowBuilder:
             return _failure_row(fact, result)
         verb = "responded to the read" if result.kind == "get" else "stored the write"
         text = (f"{nodes or fact.node} {verb}, so {fact.node} reports success.",)
-        senders = {step.fact.node for step in self._story.steps}
+        senders = {step.fact.node for step in self._trace.steps}
         if not senders.issuperset(result.replicas):
             text += ("Some messages to the replicas were not traced.",)
         if self._architecture != "masterless":
@@ -492,7 +492,7 @@ class _OperationRowBuilder:
         that the coordinator lists in its result, but to which no traced request was sent.
         """
         relays = (*FORWARDS, *RESULTS)
-        reached = {arrow.to for arrow in self._story.arrows if arrow.kind not in relays}
+        reached = {arrow.to for arrow in self._trace.arrows if arrow.kind not in relays}
         reached |= self._workers
         missing = [name for name in result.replicas if name != fact.node and name not in reached]
         if not missing or fact.id in self._count.results:

@@ -12,9 +12,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.facts.node import CopyStored, HintStored, MessageReceived, MessageSent
-from cluster.observe.stories.quorum_count import REPLICA_RESPONSES
-from cluster.observe.stories.sequence_row import SequenceRow, annotation_row
-from cluster.observe.stories.story import CausalTrace, operation_kind
+from cluster.observe.traces.causal_trace import CausalTrace, operation_kind
+from cluster.observe.traces.quorum_count import REPLICA_RESPONSES
+from cluster.observe.traces.sequence_row import SequenceRow, annotation_row
 from cluster.observe.view.model import ClusterView
 from cluster.values.faults import FAULTS, Fault
 from cluster.values.members import NodeId

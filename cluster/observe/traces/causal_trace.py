@@ -1,4 +1,4 @@
-"""Stories: the traced facts of one operation, one failure detection or one background exchange.
+"""`CausalTrace`: the traced facts of one operation, one failure detection or one background exchange.
 
 An operation or an exchange consists of everything that follows from its first fact, by the causes
 that the nodes reported. An accusation consists of the reports that one member is silent, suspect or
@@ -29,7 +29,7 @@ from cluster.facts.node import (
     ProbeMissed,
     SuspicionRaised,
 )
-from cluster.observe.stories.trace_index import TraceIndex, suspected_member
+from cluster.observe.traces.trace_index import TraceIndex, suspected_member
 from cluster.observe.view.message_rates import message_family_of
 from cluster.observe.wording.key_operations import without_outcome
 from cluster.util.memo import IdentityCache
@@ -61,7 +61,7 @@ FRESH_US: Final = 9_000_000
 """Microseconds for which a failure detection takes precedence over operations."""
 SLOT_US: Final = 5_000_000
 """Microseconds for which the automatic selection keeps the same operation."""
-StoryKind = Literal["operation", "accusation", "exchange"]
+TraceKind = Literal["operation", "accusation", "exchange"]
 
 
 class TraceFilter(Struct, frozen=True):
@@ -69,7 +69,7 @@ class TraceFilter(Struct, frozen=True):
     of one node.
     """
 
-    subject: StoryKind
+    subject: TraceKind
     name: str
 
     @property
@@ -125,7 +125,7 @@ class CausalTrace(Struct, frozen=True):
     causal order.
     """
 
-    subject: StoryKind
+    subject: TraceKind
     root: FactId
     about: NodeId
     """The node where an operation or an exchange starts, or the accused member."""
@@ -204,7 +204,7 @@ def build_trace(index: TraceIndex, root: Fact, now: int) -> CausalTrace:
     """Build the trace of the operation, failure detection or background exchange that starts with
     the event `root`.
     """
-    subject: StoryKind
+    subject: TraceKind
     about, key, key_name = root.node, "", None
     if isinstance(root.payload, OperationStarted):
         key, key_name = key_label(root.payload), root.payload.key_name
@@ -348,9 +348,9 @@ def _suspicion_facts(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fac
 # --- selecting a story ---------------------------------------------------------------------------
 
 
-def filter_for_trace(story: CausalTrace) -> TraceFilter:
-    operation = story.subject == "operation"
-    return TraceFilter(story.subject, story.key if operation else story.about)
+def filter_for_trace(trace: CausalTrace) -> TraceFilter:
+    operation = trace.subject == "operation"
+    return TraceFilter(trace.subject, trace.key if operation else trace.about)
 
 
 def trace_roots(
@@ -389,7 +389,7 @@ def default_trace(index: TraceIndex, now: int) -> CausalTrace | None:
     stories = [build_trace(index, fact, now) for fact in roots]
     return max(
         stories,
-        key=lambda story: (_display_priority(story), story.steps[0].causal_sort_key),
+        key=lambda trace: (_display_priority(trace), trace.steps[0].causal_sort_key),
         default=None,
     )
 
@@ -428,19 +428,19 @@ SIDE_MESSAGES_MAX: Final = 60
 """Maximum number of unrelated gossip messages to draw, so that they don't obscure the story."""
 
 
-def concurrent_gossip(index: TraceIndex, story: CausalTrace, now: int) -> list[ConcurrentGossip]:
+def concurrent_gossip(index: TraceIndex, trace: CausalTrace, now: int) -> list[ConcurrentGossip]:
     """Return the gossip messages that the nodes of a trace exchanged while that trace was in
     progress.
     """
-    drawn = {step.id for step in story.steps}
+    drawn = {step.id for step in trace.steps}
     messages: list[ConcurrentGossip] = []
-    for fact in index.facts_between(story.began, max(step.fact.at for step in story.steps)):
+    for fact in index.facts_between(trace.began, max(step.fact.at for step in trace.steps)):
         if len(messages) >= SIDE_MESSAGES_MAX:
             break
-        if fact.id in drawn or fact.node not in story.participants:
+        if fact.id in drawn or fact.node not in trace.participants:
             continue
         sent = fact.payload
-        if isinstance(sent, MessageSent) and sent.kind in GOSSIP and sent.to in story.participants:
+        if isinstance(sent, MessageSent) and sent.kind in GOSSIP and sent.to in trace.participants:
             arrival = _find_message_arrival(index, fact)
             is_overdue = arrival is None and now - fact.at > LATE_US
             lost = is_overdue and unreported_message(index, fact) is None

@@ -14,14 +14,14 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.observe.state.process_ends import ProcessEnd, ends_since
-from cluster.observe.stories.process_rows import (
+from cluster.observe.traces.process_rows import (
     MessageText,
     end_row,
     exchange_rows,
     message_row,
     note_row,
 )
-from cluster.observe.stories.sequence import SequenceRow
+from cluster.observe.traces.sequence import SequenceRow
 from cluster.observe.view.application import ProcessLife, ProcessName, TrackedMessage
 from cluster.observe.view.model import ClusterView, TimelineMark
 from cluster.values.members import NodeId

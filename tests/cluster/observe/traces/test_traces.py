@@ -21,22 +21,22 @@ from cluster.facts.node import (
     SuspicionRaised,
 )
 from cluster.observe.fold.fold import fold
-from cluster.observe.stories.story import (
+from cluster.observe.traces.causal_trace import (
     STEPS_MAX,
     CausalTrace,
     build_trace,
     default_trace,
     trace_roots,
 )
-from cluster.observe.stories.story_text import describe_step, step_label, summarize_trace
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.trace_index import TraceIndex
+from cluster.observe.traces.trace_text import describe_step, step_label, summarize_trace
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.trace import CHUNK, CHUNKS_MAX, TRACED, Trace, extend_trace
 from cluster.values.members import MemberState, NodeId
 from tests.cluster.observe.diagnoses import figures
 from tests.tui.story import DEAD, busy_death, story, view_at
 from tests.tui.traced import accusation, operations, told, view
-from tui.story_selection import (
+from tui.trace_selection import (
     EMPTY_SELECTION,
     displayed_trace,
     select_adjacent_step,
@@ -45,8 +45,8 @@ from tui.story_selection import (
 )
 
 
-def payloads(story: CausalTrace, kind: type) -> list[object]:
-    return [step.fact.payload for step in story.steps if isinstance(step.fact.payload, kind)]
+def payloads(trace: CausalTrace, kind: type) -> list[object]:
+    return [step.fact.payload for step in trace.steps if isinstance(step.fact.payload, kind)]
 
 
 # --- causes -------------------------------------------------------------------------------------
@@ -147,8 +147,8 @@ def test_wording_of_lost_messages_and_accusations() -> None:
     assert f"4 nodes marked {lost.to} as dead" in summarize_trace(accusation(index, now), seen).text
     root = next(f for f in trace_roots(index, now) if isinstance(f.payload, OperationStarted))
     for after, phrase in ((10 * MS, "in flight"), (SECOND, "presumed lost (inferred)")):
-        story = build_trace(index, root, root.at + after)
-        assert phrase in " ".join(describe_step(step, story) for step in story.steps)
+        trace = build_trace(index, root, root.at + after)
+        assert phrase in " ".join(describe_step(step, trace) for step in trace.steps)
 
 
 # --- selection and navigation -------------------------------------------------------------------
@@ -164,8 +164,8 @@ def test_default_story_is_an_operation_even_after_a_death() -> None:
 def test_following_an_effect_and_then_its_cause_returns_to_the_step() -> None:
     seen, now = view()
     selection = select_adjacent_step(seen, now, EMPTY_SELECTION, +1)
-    assert selection.story is not None
-    assert selection.step == selection.story.steps[0].id
+    assert selection.trace is not None
+    assert selection.step == selection.trace.steps[0].id
     operation = operations(TraceIndex(seen.trace), now)[0]
     selection = type(selection)(operation, operation.root)
     there = select_cause_or_effect(seen, now, selection, +1)
@@ -178,12 +178,12 @@ def test_following_an_effect_and_then_its_cause_returns_to_the_step() -> None:
 def test_stepping_visits_every_step_and_wraps_around() -> None:
     seen, now = view()
     selection = select_adjacent_step(seen, now, EMPTY_SELECTION, +1)
-    assert selection.story is not None
+    assert selection.trace is not None
     visited: list[FactId | None] = []
-    for _ in selection.story.steps:
+    for _ in selection.trace.steps:
         visited.append(selection.step)
         selection = select_adjacent_step(seen, now, selection, +1)
-    assert visited == [step.id for step in selection.story.steps]
+    assert visited == [step.id for step in selection.trace.steps]
     assert selection.step == visited[0]
 
 
@@ -196,17 +196,17 @@ def test_browsing_visits_every_story_and_stops_at_the_ends() -> None:
         selection = select_adjacent_trace(seen, now, selection, -1)
     visited: list[FactId | None] = []
     for _ in roots:
-        visited.append(selection.story.root if selection.story else None)
+        visited.append(selection.trace.root if selection.trace else None)
         selection = select_adjacent_trace(seen, now, selection, +1)
     assert visited == roots
-    assert selection.story is not None
-    assert selection.story.root == roots[-1]
+    assert selection.trace is not None
+    assert selection.trace.root == roots[-1]
 
 
 def test_a_held_story_outlives_the_trace() -> None:
     seen, now = view()
     selection = select_adjacent_step(seen, now, EMPTY_SELECTION, +1)
-    assert displayed_trace(ClusterView(), now + 60 * SECOND, selection) == selection.story
+    assert displayed_trace(ClusterView(), now + 60 * SECOND, selection) == selection.trace
     assert displayed_trace(ClusterView(), now, EMPTY_SELECTION) is None
 
 

@@ -13,9 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.facts.envelope import FactId
-from cluster.observe.stories.interruptions import stopped_coordinators
-from cluster.observe.stories.sequence import SequenceDiagram, sequence_diagram_of
-from cluster.observe.stories.story import (
+from cluster.observe.traces.causal_trace import (
     BROWSABLE_MAX,
     FRESH_US,
     SETTLED_US,
@@ -26,26 +24,28 @@ from cluster.observe.stories.story import (
     filter_for_trace,
     trace_roots,
 )
-from cluster.observe.stories.story_list import (
+from cluster.observe.traces.interruptions import stopped_coordinators
+from cluster.observe.traces.playback import (
+    NO_TRACES,
+    SavedTraces,
+    is_suspicion_refuted,
+    refresh_saved_traces,
+)
+from cluster.observe.traces.sequence import SequenceDiagram, sequence_diagram_of
+from cluster.observe.traces.trace_index import TraceIndex
+from cluster.observe.traces.trace_list import (
     TraceListEntry,
     list_entry_id,
     listed_pictures,
     trace_for_entry,
     trace_list_entries,
 )
-from cluster.observe.stories.story_playback import (
-    NO_STORIES,
-    SavedTraces,
-    is_suspicion_refuted,
-    refresh_saved_traces,
-)
-from cluster.observe.stories.trace_index import TraceIndex
 from cluster.observe.view.model import ClusterView
 from tui.action_names import Action
 
 ONLY_MAX: Final = 40
 """Number of stories about one key or node that the user can page through."""
-STORY_TARGET: Final = "story/"
+TRACE_TARGET: Final = "story/"
 """Prefix of the click target of an entry in the story list."""
 ROW_TARGET: Final = "step/"
 """Prefix of the click target of a row in the sequence diagram."""
@@ -54,7 +54,7 @@ ROW_TARGET: Final = "step/"
 class TraceSelection(Struct, frozen=True):
     """The state of the Messages tab."""
 
-    story: CausalTrace | None = None
+    trace: CausalTrace | None = None
     """The pinned story. If it is None, the tab shows the most relevant recent story."""
     step: FactId | None = None
     """The selected step."""
@@ -70,7 +70,7 @@ class TraceSelection(Struct, frozen=True):
     """Whether the true-scale diagram replaces the sequence diagram."""
     row: int = 0
     """The selected row of the sequence diagram, because one step can have two rows."""
-    kept: SavedTraces = NO_STORIES
+    kept: SavedTraces = NO_TRACES
     pictured: CausalTrace | None = None
     """The story that the cluster diagram shows in place of the playing story."""
     picture: str = ""
@@ -121,7 +121,7 @@ def apply_trace_shortcut(
         return _select_adjacent_picture(selection, listed, 1 if action == "next_node" else -1)
     if is_pictured and action == "back":
         return replace(selection, picture="")
-    return _apply_story_shortcut(replace(selection, picture=""), action, view, now)
+    return _apply_trace_shortcut(replace(selection, picture=""), action, view, now)
 
 
 def _select_adjacent_picture(
@@ -131,7 +131,7 @@ def _select_adjacent_picture(
     return replace(selection, picture=ids[(ids.index(selection.picture) + step) % len(ids)])
 
 
-def _apply_story_shortcut(
+def _apply_trace_shortcut(
     selection: TraceSelection, action: Action, view: ClusterView, now: int
 ) -> TraceSelection | None:
     match action:
@@ -174,14 +174,14 @@ def apply_trace_click(
     """
     now = max(view.at, selection.kept.at)
     if target.startswith(ROW_TARGET):
-        story = displayed_trace(view, now, selection)
+        trace = displayed_trace(view, now, selection)
         row = int(target.removeprefix(ROW_TARGET))
-        return selection if story is None else _select_row(view, selection, story, row)
-    if not target.startswith(STORY_TARGET):
+        return selection if trace is None else _select_row(view, selection, trace, row)
+    if not target.startswith(TRACE_TARGET):
         return None
     index, kept = TraceIndex(view.trace), _refreshed_saved_traces(view, now, selection)
-    for entry in trace_list_entries(index, kept, now, selection.story, pictures):
-        if STORY_TARGET + entry.id == target:
+    for entry in trace_list_entries(index, kept, now, selection.trace, pictures):
+        if TRACE_TARGET + entry.id == target:
             return _open_entry(replace(selection, only=None), entry, index, kept, now) or selection
     return selection
 
@@ -191,9 +191,9 @@ def _open_entry(
 ) -> TraceSelection | None:
     """Return the selection of a list entry, or None if the trace no longer has its story."""
     if entry.picture is not None:
-        return replace(selection, story=None, step=None, picture=entry.id)
-    story = trace_for_entry(index, kept, entry, now)
-    return None if story is None else replace(selection, story=story, step=None, picture="")
+        return replace(selection, trace=None, step=None, picture=entry.id)
+    trace = trace_for_entry(index, kept, entry, now)
+    return None if trace is None else replace(selection, trace=trace, step=None, picture="")
 
 
 def selected_row_index(diagram: SequenceDiagram, selection: TraceSelection) -> int | None:
@@ -207,19 +207,19 @@ def _select_row(
 ) -> TraceSelection:
     rows = sequence_diagram_of(trace, view).rows
     if not rows:
-        return replace(selection, story=trace)
+        return replace(selection, trace=trace)
     row %= len(rows)
-    return replace(selection, story=trace, step=rows[row].fact.id, row=row)
+    return replace(selection, trace=trace, step=rows[row].fact.id, row=row)
 
 
 def _select_adjacent_row(
     view: ClusterView, now: int, selection: TraceSelection, step: int
 ) -> TraceSelection:
-    story = displayed_trace(view, now, selection)
-    if story is None:
+    trace = displayed_trace(view, now, selection)
+    if trace is None:
         return selection
-    row = selected_row_index(sequence_diagram_of(story, view), selection)
-    return _select_row(view, selection, story, min(0, step) if row is None else row + step)
+    row = selected_row_index(sequence_diagram_of(trace, view), selection)
+    return _select_row(view, selection, trace, min(0, step) if row is None else row + step)
 
 
 def _select_adjacent_entry(
@@ -257,8 +257,8 @@ def undo_selection(selection: TraceSelection) -> TraceSelection | None:
     """
     if selection.true_scale:
         return replace(selection, true_scale=False, zoom=0)
-    if selection.story is not None or selection.step is not None:
-        return replace(selection, story=None, step=None, row=0)
+    if selection.trace is not None or selection.step is not None:
+        return replace(selection, trace=None, step=None, row=0)
     return replace(selection, only=None, zoom=0) if selection.only or selection.zoom else None
 
 
@@ -268,36 +268,36 @@ def toggle_trace_filter(view: ClusterView, now: int, selection: TraceSelection) 
     """
     if selection.only is not None:
         return replace(selection, only=None)
-    story = displayed_trace(view, now, selection)
-    if story is None or story.subject == "exchange":
+    trace = displayed_trace(view, now, selection)
+    if trace is None or trace.subject == "exchange":
         return selection
-    return replace(selection, only=filter_for_trace(story))
+    return replace(selection, only=filter_for_trace(trace))
 
 
 def zoom_in_on_step(view: ClusterView, now: int, selection: TraceSelection) -> TraceSelection:
     """Pin the displayed trace and zoom in on the selected step. After the last zoom level, zoom
     out.
     """
-    story = displayed_trace(view, now, selection)
-    if story is None:
+    trace = displayed_trace(view, now, selection)
+    if trace is None:
         return selection
     zoom = (selection.zoom + 1) % ZOOMS
-    if len(story.steps) // ZOOM**zoom < ZOOM_LEAST and zoom > 1:
+    if len(trace.steps) // ZOOM**zoom < ZOOM_LEAST and zoom > 1:
         zoom = 0
-    step = selection.step or (story.steps[0].id if zoom else None)
-    return replace(selection, story=story, step=step, zoom=zoom)
+    step = selection.step or (trace.steps[0].id if zoom else None)
+    return replace(selection, trace=trace, step=step, zoom=zoom)
 
 
 def visible_step_range(
-    story: CausalTrace, selection: TraceSelection, limit: int = 0
+    trace: CausalTrace, selection: TraceSelection, limit: int = 0
 ) -> tuple[int, int]:
     """Return the range of a trace's steps that is visible at the current zoom level. If `limit` is
     nonzero, the range has at most that many steps.
     """
-    count = len(story.steps)
+    count = len(trace.steps)
     wanted = max(ZOOM_LEAST, count // ZOOM**selection.zoom) if selection.zoom else count
     wanted = min(wanted, count, limit or count)
-    names = [step.id for step in story.steps]
+    names = [step.id for step in trace.steps]
     position = names.index(selection.step) if selection.step in names else 0
     first = min(max(0, position - wanted // 2), count - wanted)
     return first, first + wanted
@@ -308,18 +308,18 @@ def displayed_trace(view: ClusterView, now: int, selection: TraceSelection) -> C
     it was selected.
     """
     index = TraceIndex(view.trace)
-    story = selection.story
-    if story is None or story.began > now:
+    trace = selection.trace
+    if trace is None or trace.began > now:
         saved = _refreshed_saved_traces(view, now, selection)
         if selection.only is not None:
             return _latest_matching_trace(index, saved, now, selection.only)
         return _most_relevant_trace(view, saved, now) or default_trace(index, now)
-    root = index.find_fact(story.root)
+    root = index.find_fact(trace.root)
     if root is None:
-        return story
+        return trace
     rebuilt = build_trace(index, root, now)
     # The trace drops its oldest facts, so the pinned story can be the more complete one.
-    return rebuilt if len(rebuilt.steps) >= len(story.steps) and rebuilt != story else story
+    return rebuilt if len(rebuilt.steps) >= len(trace.steps) and rebuilt != trace else trace
 
 
 def _refreshed_saved_traces(view: ClusterView, now: int, selection: TraceSelection) -> SavedTraces:
@@ -332,7 +332,7 @@ def _most_relevant_trace(view: ClusterView, saved: SavedTraces, now: int) -> Cau
 
     If there is neither, return the trace that is being replayed.
     """
-    stories = [story for story in saved.user_operations if story.began <= now]
+    stories = [trace for trace in saved.user_operations if trace.began <= now]
     interrupted_by = stopped_coordinators(stories[-1], view) if stories else ()
     detection = saved.detection
     if (
@@ -342,14 +342,14 @@ def _most_relevant_trace(view: ClusterView, saved: SavedTraces, now: int) -> Cau
         and not is_suspicion_refuted(detection, view, now)
     ):
         stories.append(detection)
-    return max(stories, key=lambda story: story.began, default=saved.playing)
+    return max(stories, key=lambda trace: trace.began, default=saved.playing)
 
 
 def pin_displayed_trace(view: ClusterView, now: int, selection: TraceSelection) -> TraceSelection:
     """Return a selection in which the displayed trace is pinned, so that newer traffic doesn't
     replace it.
     """
-    return replace(selection, story=displayed_trace(view, now, selection))
+    return replace(selection, trace=displayed_trace(view, now, selection))
 
 
 def select_adjacent_step(
@@ -358,30 +358,30 @@ def select_adjacent_step(
     """Select the next (1) or previous (-1) step in the time-scaled diagram of a trace. The
     selection wraps around at the ends.
     """
-    story = displayed_trace(view, now, selection)
-    if story is None:
+    trace = displayed_trace(view, now, selection)
+    if trace is None:
         return selection
-    names = [story_step.id for story_step in story.steps]
+    names = [trace_step.id for trace_step in trace.steps]
     if selection.step in names:
         position = (names.index(selection.step) + direction) % len(names)
     else:
         position = 0 if direction > 0 else -1
-    return replace(selection, story=story, step=names[position])
+    return replace(selection, trace=trace, step=names[position])
 
 
 def select_cause_or_effect(
     view: ClusterView, now: int, selection: TraceSelection, direction: int
 ) -> TraceSelection:
     """Select an effect (1) or a cause (-1) of the selected step, if it has one."""
-    story = displayed_trace(view, now, selection)
-    current = story.find_step(selection.step) if story is not None else None
-    if story is None or current is None:
+    trace = displayed_trace(view, now, selection)
+    current = trace.find_step(selection.step) if trace is not None else None
+    if trace is None or current is None:
         return select_adjacent_step(view, now, selection, direction)
     if direction > 0:
-        links = [story_step.id for story_step in story.steps if current.id in story_step.causes]
+        links = [trace_step.id for trace_step in trace.steps if current.id in trace_step.causes]
     else:
         links = list(current.causes[-1:])
-    return replace(selection, story=story, step=links[0] if links else current.id)
+    return replace(selection, trace=trace, step=links[0] if links else current.id)
 
 
 def select_adjacent_trace(
@@ -389,20 +389,20 @@ def select_adjacent_trace(
 ) -> TraceSelection:
     """Select the trace that began after (1) or before (-1) the displayed trace."""
     index = TraceIndex(view.trace)
-    story = displayed_trace(view, now, selection)
+    trace = displayed_trace(view, now, selection)
     count = ONLY_MAX if selection.only else BROWSABLE_MAX
     roots = trace_roots(index, now, count, selection.only)[::-1]
     if not roots:
         return selection
     names = [fact.id for fact in roots]
-    if story is None:
+    if trace is None:
         position = len(roots) - 1
-    elif story.root in names:
-        position = names.index(story.root) + direction
+    elif trace.root in names:
+        position = names.index(trace.root) + direction
     else:
-        position = sum(root.at < story.began for root in roots) + min(0, direction)
+        position = sum(root.at < trace.began for root in roots) + min(0, direction)
     root = roots[min(max(0, position), len(roots) - 1)]
-    return replace(selection, story=build_trace(index, root, now), step=None)
+    return replace(selection, trace=build_trace(index, root, now), step=None)
 
 
 def _latest_matching_trace(

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from cluster.facts.envelope import Fact
 from cluster.facts.node import OperationFinished, OperationStarted
 from cluster.observe.state.nodes.node_states import node_states
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.model import ClusterView
 from cluster.values.members import MemberState, NodeId
 from cluster.values.request_errors import error_class, operation_error

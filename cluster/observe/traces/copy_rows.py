@@ -7,9 +7,9 @@ from collections.abc import Collection, Iterator
 from msgspec.structs import replace
 
 from cluster.facts.envelope import Fact
-from cluster.observe.stories.message_wording import ordinal
-from cluster.observe.stories.quorum_count import QuorumCount
-from cluster.observe.stories.sequence_row import SequenceRow, annotation_row
+from cluster.observe.traces.message_wording import ordinal
+from cluster.observe.traces.quorum_count import QuorumCount
+from cluster.observe.traces.sequence_row import SequenceRow, annotation_row
 from cluster.values.members import NodeId
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.observe.stories.story_list import TraceListEntry
+from cluster.observe.traces.trace_list import TraceListEntry
 from tui.explain.stages import fault_label, scene_incident, stage_state, stage_titles
 from tui.scene import Scene, has_stage_pictures
 
@@ -32,6 +32,6 @@ def picture_entries(scene: Scene) -> list[TraceListEntry]:
 
 def selected_picture(scene: Scene) -> TraceListEntry | None:
     """Return the entry of the picture that the user has opened, unless a newer incident has begun."""
-    selected = scene.story_selection.picture
-    entries = picture_entries(scene) if selected and scene.story_selection.only is None else ()
+    selected = scene.trace_selection.picture
+    entries = picture_entries(scene) if selected and scene.trace_selection.only is None else ()
     return next((entry for entry in entries if entry.id == selected), None)

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.facts.envelope import Fact
 from cluster.facts.observer import MessagesObserved
 from cluster.observe.state.process_ends import ProcessEnd, short_node_name
-from cluster.observe.stories.sequence_row import RowKind, RowShape, SequenceRow
+from cluster.observe.traces.sequence_row import RowKind, RowShape, SequenceRow
 from cluster.observe.view.application import TrackedMessage
 from cluster.util.quantities import duration, format_bytes, latency
 from cluster.values.members import NodeId

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from cluster.facts.node import OperationFinished, OperationStarted
 from cluster.observe.state.nodes.liveness import has_exited_since
-from cluster.observe.stories.sequence_row import CLIENT, SequenceRow, annotation_row
-from cluster.observe.stories.story import CausalTrace, operation_kind, operation_result
+from cluster.observe.traces.causal_trace import CausalTrace, operation_kind, operation_result
+from cluster.observe.traces.sequence_row import CLIENT, SequenceRow, annotation_row
 from cluster.observe.view.model import ClusterView
 from cluster.values.members import NodeId
 

@@ -11,17 +11,17 @@ from cluster.analysis.incidents.model import StageName
 from cluster.facts.envelope import Fact
 from cluster.facts.node import MessageSent, OperationStarted
 from cluster.observe.state.incident_accounts import IncidentAccount
-from cluster.observe.stories.sequence import operation_label_variants
-from cluster.observe.stories.story import (
+from cluster.observe.traces.causal_trace import (
     SETTLED_US,
     CausalTrace,
     build_trace,
     operation_kind,
     operation_result,
 )
-from cluster.observe.stories.story_playback import SavedTraces, best_example_trace
-from cluster.observe.stories.story_text import trace_title
-from cluster.observe.stories.trace_index import TraceIndex, has_failed
+from cluster.observe.traces.playback import SavedTraces, best_example_trace
+from cluster.observe.traces.sequence import operation_label_variants
+from cluster.observe.traces.trace_index import TraceIndex, has_failed
+from cluster.observe.traces.trace_text import trace_title
 from cluster.values.key_names import key_label
 
 YOURS: Final = "YOURS"
@@ -46,7 +46,7 @@ class TraceListEntry(NamedTuple):
     labels: tuple[str, ...]
     """Variants of the label, longest first."""
     role: str
-    story: CausalTrace | None = None
+    trace: CausalTrace | None = None
     """None for background traffic, whose latest example is found when the entry is opened."""
     picture: tuple[IncidentAccount, StageName] | None = None
     """The stage of an incident that the entry draws in place of a trace."""
@@ -64,9 +64,9 @@ def trace_list_entries(
     The entry for `current` stays in the list even after its events have left the trace buffer.
     """
     entries = [
-        TraceListEntry(_trace_id(story), YOURS, operation_label_variants(operation_kind(story), story.key), "accent", story)
-        for story in saved.user_operations
-        if story.began <= now
+        TraceListEntry(_trace_id(trace), YOURS, operation_label_variants(operation_kind(trace), trace.key), "accent", trace)
+        for trace in saved.user_operations
+        if trace.began <= now
     ]  # fmt: skip
     detection = saved.detection
     if detection is not None and detection.began <= now:
@@ -116,8 +116,8 @@ def trace_for_entry(
     """Return the trace to show when the user selects a list entry. Return None if the trace buffer
     no longer has a matching trace.
     """
-    if entry.story is not None or entry.picture is not None:
-        return entry.story
+    if entry.trace is not None or entry.picture is not None:
+        return entry.trace
     roots = _background_trace_roots(index, saved, entry.id, now)
     if entry.id not in _EXCHANGES:
         return best_example_trace(index, roots, now)
@@ -138,7 +138,7 @@ def _background_trace_roots(
     if kind in _EXCHANGES:
         facts = index.exchange_starting_messages(kind)
     else:
-        own = {(operation_kind(story), story.key) for story in saved.user_operations}
+        own = {(operation_kind(trace), trace.key) for trace in saved.user_operations}
         facts = (
             fact
             for fact in index.operation_starts()

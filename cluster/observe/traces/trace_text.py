@@ -25,10 +25,7 @@ from cluster.facts.node import (
     SuspicionRaised,
     SuspicionRefuted,
 )
-from cluster.observe.stories.interruptions import stopped_coordinators
-from cluster.observe.stories.message_terms import labels_for_message_kind
-from cluster.observe.stories.message_wording import result_labels
-from cluster.observe.stories.story import (
+from cluster.observe.traces.causal_trace import (
     LEARNERS_MAX,
     CausalTrace,
     TraceStep,
@@ -37,6 +34,9 @@ from cluster.observe.stories.story import (
     operation_result,
     reported_member_states,
 )
+from cluster.observe.traces.interruptions import stopped_coordinators
+from cluster.observe.traces.message_terms import labels_for_message_kind
+from cluster.observe.traces.message_wording import result_labels
 from cluster.observe.view.key_operation import KeyOperation
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.status_line import StatusLine, Tone
@@ -106,13 +106,13 @@ def _membership_label(fact: Fact, omit_name_of: NodeId | None) -> str:
             return ""
 
 
-def describe_step(step: TraceStep, story: CausalTrace) -> str:
+def describe_step(step: TraceStep, trace: CausalTrace) -> str:
     """Describe a step in one sentence, without its time."""
     fact = step.fact
     match fact.payload:
         case MessageSent(to=to, kind=kind, about=about) as sent:
             parts = (message_name(kind), key_label(sent), f"about {about}" if about else "")
-            return f"{fact.node} → {to}   {' '.join(filter(None, parts))}, {_message_delivery_text(step, story)}"
+            return f"{fact.node} → {to}   {' '.join(filter(None, parts))}, {_message_delivery_text(step, trace)}"
         case MessageReceived(sender=sender, kind=kind):
             return f"{fact.node} receives “{message_name(kind)}” from {sender}"
         case OperationStarted(kind=kind, owners=owners) as started:
@@ -150,31 +150,31 @@ def _message_delivery_text(step: TraceStep, trace: CausalTrace) -> str:
     return f"arrived {after_latency(max(0, took))}"
 
 
-def trace_title(story: CausalTrace) -> str:
+def trace_title(trace: CausalTrace) -> str:
     """Return the title of a trace, such as "put cat"."""
-    match story.subject:
+    match trace.subject:
         case "accusation":
-            states = reported_member_states(story)
+            states = reported_member_states(trace)
             stage = "suspicion" if MemberState.SUSPECT in states else "probe"
-            return f"{'failure' if MemberState.DEAD in states else stage} of {story.about}"
+            return f"{'failure' if MemberState.DEAD in states else stage} of {trace.about}"
         case "exchange":
-            return labels_for_message_kind(story.arrows[0].kind).topic.lower()
+            return labels_for_message_kind(trace.arrows[0].kind).topic.lower()
         case "operation":
-            return f"{operation_kind(story) or 'operation'} {story.key}"
+            return f"{operation_kind(trace) or 'operation'} {trace.key}"
 
 
 def summarize_trace(
-    story: CausalTrace, view: ClusterView, read: KeyOperation | None = None
+    trace: CausalTrace, view: ClusterView, read: KeyOperation | None = None
 ) -> StatusLine:
     """Summarize a trace in one line. `read` is the dashboard's own read that the trace shows."""
-    match story.subject:
+    match trace.subject:
         case "accusation":
-            tone, sentences = _summarize_failure_detection(story)
+            tone, sentences = _summarize_failure_detection(trace)
             return StatusLine(" ".join(sentences), tone, sentences[-1])
         case "exchange":
-            return _summarize_message_exchange(story)
+            return _summarize_message_exchange(trace)
         case "operation":
-            return _summarize_operation(story, stopped_coordinators(story, view), read)
+            return _summarize_operation(trace, stopped_coordinators(trace, view), read)
 
 
 def summary_sentences(

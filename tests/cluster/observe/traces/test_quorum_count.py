@@ -12,12 +12,12 @@ from cluster.facts.envelope import Fact
 from cluster.facts.node import CopyStored, OperationFinished
 from cluster.node.masters.replication import MasterWrites
 from cluster.observe.fold.fold import fold
-from cluster.observe.stories.message_wording import KnownValues
-from cluster.observe.stories.sequence import SequenceRow, sequence_diagram_of
-from cluster.observe.stories.story import CausalTrace
-from cluster.observe.stories.story_playback import earlier_period_label
-from cluster.observe.stories.story_text import summarize_trace
-from cluster.observe.stories.trace_index import TraceIndex
+from cluster.observe.traces.causal_trace import CausalTrace
+from cluster.observe.traces.message_wording import KnownValues
+from cluster.observe.traces.playback import earlier_period_label
+from cluster.observe.traces.sequence import SequenceRow, sequence_diagram_of
+from cluster.observe.traces.trace_index import TraceIndex
+from cluster.observe.traces.trace_text import summarize_trace
 from cluster.observe.view.model import ClusterView
 from cluster.protocol.messages import GetRequest, PutRequest
 from cluster.protocol.store.writes import Writes

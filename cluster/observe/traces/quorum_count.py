@@ -21,7 +21,7 @@ from cluster.facts.node import (
     OperationFinished,
     OperationStarted,
 )
-from cluster.observe.stories.story import CausalTrace
+from cluster.observe.traces.causal_trace import CausalTrace
 from cluster.values.members import NodeId
 
 FORWARDS: Final = ("forward", "relay")

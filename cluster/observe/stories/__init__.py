@@ -1,1 +1,0 @@
-"""Builds the stories of the Messages tab from the trace."""
