@@ -24,7 +24,7 @@ from tui.explain.stage_pictures.key_repairs import lost_hint_row
 from tui.explain.stage_pictures.model import StagePicture, stage_of
 from tui.explain.stage_pictures.partitions import is_leave
 from tui.explain.stages import stage_titles
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 from tui.scene import Scene
 
 
@@ -78,11 +78,11 @@ class Section(NamedTuple):
     """The most important section has the lowest rank."""
     stage: StageName | None = None
     """None for a join, a drain or the loss of a hint."""
-    steps: tuple[Step, ...] = ()
+    steps: tuple[DiagramRow, ...] = ()
     """Empty until the stage begins."""
     title: str = ""
     time: str = ""
-    details: tuple[Step, ...] = ()
+    details: tuple[DiagramRow, ...] = ()
     """All steps of the stage at which a walk has stopped."""
 
 
@@ -175,7 +175,7 @@ def _sections(
     return tuple(sections)
 
 
-def _loss_sections(loss: Step | None, incident: IncidentAccount) -> list[Section]:
+def _loss_sections(loss: DiagramRow | None, incident: IncidentAccount) -> list[Section]:
     if loss is None:
         return []
     time = step_time(loss, incident.began, is_short=True)
@@ -210,7 +210,7 @@ def offset_text(span_us: int, *, is_short: bool = False) -> str:
     return f"+{seconds:.{decimals}f} s" if seconds < 100 else f"+{duration(span_us)}"
 
 
-def step_time(step: Step, began: int, *, is_short: bool = False) -> str:
+def step_time(step: DiagramRow, began: int, *, is_short: bool = False) -> str:
     """Return a row's time since `began`, as "≥0.55 s" if some of its nodes acted later."""
     text = offset_text(step.at - began, is_short=is_short)
     return text.replace("+", "≥") if step.last_at - step.at > _SIMULTANEOUS_US else text

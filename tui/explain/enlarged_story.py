@@ -14,7 +14,7 @@ from tui.explain.chapters import Chapter, current_chapter, past_chapters
 from tui.explain.meaning import MarkKind
 from tui.explain.pictured_story import PicturedStory, pictured_story
 from tui.explain.stages import RECENT_US
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 from tui.scene import Scene
 
 _CLIENT_FIGURES: Final[tuple[MarkKind, ...]] = (
@@ -43,13 +43,13 @@ def only_deliveries(story: PicturedStory) -> PicturedStory:
 
 
 def _with_steps(
-    story: PicturedStory, change: Callable[[Sequence[Step]], Iterable[Step]]
+    story: PicturedStory, change: Callable[[Sequence[DiagramRow]], Iterable[DiagramRow]]
 ) -> PicturedStory:
     sections = (each._replace(steps=tuple(change(each.steps))) for each in story.sections)
     return story._replace(steps=tuple(change(story.steps)), sections=tuple(sections))
 
 
-def _is_about_other_key(step: Step) -> bool:
+def _is_about_other_key(step: DiagramRow) -> bool:
     """Return whether a step counts the writes of all clients, or is an example of a hint that would
     be mistaken for the followed key's.
     """
@@ -104,6 +104,6 @@ def main_section(sections: Sequence[Section]) -> Section | None:
     return min((section for section in sections if section.steps), key=order, default=None)
 
 
-def carries_key(step: Step) -> bool:
+def carries_key(step: DiagramRow) -> bool:
     """Return whether a step is a message with a value of the followed key."""
     return bool(step.links) and step.meaning is not None and bool(step.meaning.values)

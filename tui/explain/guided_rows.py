@@ -18,18 +18,24 @@ from cluster.values.members import NodeId
 from tui.explain.meaning import MarkKind, Meaning
 from tui.explain.stage_pictures.key_repairs import loss_meaning
 from tui.explain.stage_pictures.model import StageContext, stage_of
-from tui.explain.write_steps import Remark, Step, is_counted_copy, steps_of, with_merged_copies
+from tui.explain.write_steps import (
+    DiagramRow,
+    Remark,
+    is_counted_copy,
+    steps_of,
+    with_merged_copies,
+)
 from tui.guided import ShownRead
 
-_Answer = TypeVar("_Answer", Step, Remark)
-_READS: Final = IdentityCache[tuple[Step, ...]](4)
-_LOSSES: Final = IdentityCache[tuple[Step, ...]](2)
+_Answer = TypeVar("_Answer", DiagramRow, Remark)
+_READS: Final = IdentityCache[tuple[DiagramRow, ...]](4)
+_LOSSES: Final = IdentityCache[tuple[DiagramRow, ...]](2)
 
 
-def read_rows(view: ClusterView, read: ShownRead) -> tuple[Step, ...]:
+def read_rows(view: ClusterView, read: ShownRead) -> tuple[DiagramRow, ...]:
     """Return the rows of a read. Each answer has the value that its node reported before the read."""
 
-    def build() -> tuple[Step, ...]:
+    def build() -> tuple[DiagramRow, ...]:
         if read.trace is None:
             return ()
         diagram = sequence_diagram_of(read.trace, view, KnownValues(read=read.operation))
@@ -39,12 +45,12 @@ def read_rows(view: ClusterView, read: ShownRead) -> tuple[Step, ...]:
     return _READS.get(read, None, build)
 
 
-def _without_repair_note(step: Step) -> Step:
+def _without_repair_note(step: DiagramRow) -> DiagramRow:
     """Remove the note of a read repair, because the repair has its own arrow."""
     return step._replace(remark=None) if _has_kind(step.remark, "read repair") else step
 
 
-def _with_values(step: Step, read: ShownRead) -> Step:
+def _with_values(step: DiagramRow, read: ShownRead) -> DiagramRow:
     if (remark := step.remark) is not None and is_counted_copy(remark):
         step = step._replace(remark=_answer_with_value(remark, remark.node, read))
     meaning = step.meaning
@@ -72,23 +78,23 @@ def _answer_with_value(mark: _Answer, node: NodeId, read: ShownRead) -> _Answer:
     return mark._replace(labels=labels, meaning=mark.meaning._replace(values=values))
 
 
-def requests_of(steps: tuple[Step, ...]) -> list[tuple[Step, ...]]:
+def requests_of(steps: tuple[DiagramRow, ...]) -> list[tuple[DiagramRow, ...]]:
     """Divide a picture into the rows of each client's request."""
     starts = [index for index, step in enumerate(steps) if _has_kind(step, "request")]
     return [steps[start:end] for start, end in pairwise((0, *starts[1:], len(steps)))]
 
 
-def _has_kind(mark: Step | Remark | None, kind: MarkKind) -> bool:
+def _has_kind(mark: DiagramRow | Remark | None, kind: MarkKind) -> bool:
     return mark is not None and mark.meaning is not None and mark.meaning.kind == kind
 
 
-def is_late_ack(step: Step) -> bool:
+def is_late_ack(step: DiagramRow) -> bool:
     """Return whether a row is an ack that arrived, and that the quorum didn't count."""
     is_ack = step.meaning is not None and step.meaning.code in REPLICA_RESPONSES
     return is_ack and not is_counted_copy(step) and step.links[0].ending == "arrived"
 
 
-def with_all_copies(write: tuple[Step, ...]) -> list[Step]:
+def with_all_copies(write: tuple[DiagramRow, ...]) -> list[DiagramRow]:
     """Return a write whose acks are one row, with a mark on every node that has confirmed its copy.
     The row therefore doesn't depend on which ack came too late for the quorum.
     """
@@ -101,11 +107,11 @@ def with_all_copies(write: tuple[Step, ...]) -> list[Step]:
     late += [step.links[0].source for step in write if is_late_ack(step)]
     counted = rows[merged[0]].marks
     marks = (counted[0]._replace(node=node, meaning=Meaning("copy")) for node in late)
-    rows[merged[0]] = Step(marks=(*counted, *marks))
+    rows[merged[0]] = DiagramRow(marks=(*counted, *marks))
     return [row for row in rows if row not in own]
 
 
-def lost_hint_rows(view: ClusterView, now: int) -> tuple[Step, ...]:
+def lost_hint_rows(view: ClusterView, now: int) -> tuple[DiagramRow, ...]:
     """Return the followed key's absent replica, its hint, the loss of that hint, and the return."""
     for incident in reversed(incident_accounts(view, now)):
         stage = stage_of(view, incident, "hints")
@@ -114,7 +120,7 @@ def lost_hint_rows(view: ClusterView, now: int) -> tuple[Step, ...]:
     return ()
 
 
-def _history_of_lost_hint(stage: StageContext) -> tuple[Step, ...]:
+def _history_of_lost_hint(stage: StageContext) -> tuple[DiagramRow, ...]:
     hint = stage.lost_hint
     assert hint is not None
     down = Remark(hint.target, ("is down",), "bad", True, Meaning("stopped", (hint.target,)))
@@ -122,8 +128,8 @@ def _history_of_lost_hint(stage: StageContext) -> tuple[Step, ...]:
     loss = Remark(hint.holder, ("✕ wiped",), "bad", True, loss_meaning(hint))
     back = Remark(hint.target, ("returns",), "warn", True, Meaning("running", (hint.target,)))
     return (
-        Step(marks=(down,), at=stage.record.began),
-        Step(marks=(kept,)),
-        Step(marks=(loss,), at=hint.lost_at),
-        Step(marks=(back,)),
+        DiagramRow(marks=(down,), at=stage.record.began),
+        DiagramRow(marks=(kept,)),
+        DiagramRow(marks=(loss,), at=hint.lost_at),
+        DiagramRow(marks=(back,)),
     )

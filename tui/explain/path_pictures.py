@@ -8,13 +8,13 @@ from typing import Final
 from cluster.observe.view.model import ClusterView
 from tui.explain.last_join import is_latest_change_a_join
 from tui.explain.meaning import MarkKind
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 
 _COPIES: Final[tuple[MarkKind, ...]] = ("followed copy", "replicas copied")
 _DETECTION: Final[tuple[MarkKind, ...]] = ("unanswered ping", "opinion", "no master")
 
 
-def path_pictures(view: ClusterView, now: int, steps: Iterable[Step]) -> set[str]:
+def path_pictures(view: ClusterView, now: int, steps: Iterable[DiagramRow]) -> set[str]:
     pictures: set[str] = set()
     for step in steps:
         meanings = step.meaning, *(mark.meaning for mark in step.marks)

@@ -64,7 +64,7 @@ class Link(NamedTuple):
     ending: Ending = "arrived"
 
 
-class Step(NamedTuple):
+class DiagramRow(NamedTuple):
     """One row of the diagram. Several links have either the same source or the same target."""
 
     links: tuple[Link, ...] = ()
@@ -90,9 +90,9 @@ class Step(NamedTuple):
     """Whether the row isn't the focus, so that a large picture doesn't enlarge it."""
 
 
-def steps_of(trace: CausalTrace, diagram: SequenceDiagram) -> tuple[Step, ...]:
+def steps_of(trace: CausalTrace, diagram: SequenceDiagram) -> tuple[DiagramRow, ...]:
     is_write = operation_kind(trace) not in ("", "get")
-    steps: list[Step] = []
+    steps: list[DiagramRow] = []
     for row in diagram.rows:
         if row.is_arrow and row.source != row.target:
             _add_arrow(steps, _arrow_step(row, diagram))
@@ -103,12 +103,12 @@ def steps_of(trace: CausalTrace, diagram: SequenceDiagram) -> tuple[Step, ...]:
     if is_write and has_client and not has_response:
         link, meaning = Link(trace.about, CLIENT, "in flight"), Meaning("response")
         steps.append(
-            Step((link,), ("waiting",), "muted", is_reply=True, meaning=meaning, is_dim=True)
+            DiagramRow((link,), ("waiting",), "muted", is_reply=True, meaning=meaning, is_dim=True)
         )
     return tuple(steps)
 
 
-def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
+def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> DiagramRow:
     named = row.value_labels
     # A short arrow names only the value, or else only the operation.
     labels = (*named, diagram.written, row.labels[-1]) if named else _labels_of(row)
@@ -122,7 +122,7 @@ def _arrow_step(row: SequenceRow, diagram: SequenceDiagram) -> Step:
     ):
         # Only the earlier value is on the screen, and it must not seem to be the refused one.
         labels = ("new value refused", f"{sent.kind} refused", *labels)
-    step = Step(
+    step = DiagramRow(
         (Link(row.source, row.target, row.ending),),
         labels,
         row.role,
@@ -183,9 +183,9 @@ def _meaning_of(row: SequenceRow, values: tuple[str, ...] = ()) -> Meaning | Non
             return None
 
 
-def _add_arrow(steps: list[Step], step: Step) -> None:
+def _add_arrow(steps: list[DiagramRow], step: DiagramRow) -> None:
     """Append an arrow. A reply shares the row of the decision that it reports."""
-    last = steps[-1] if steps else Step()
+    last = steps[-1] if steps else DiagramRow()
     decision = last.remark if last.remark and last.remark.is_decision else None
     if decision and not last.links and step.is_reply and step.links[0].source == decision.node:
         steps[-1] = step._replace(remark=decision)
@@ -193,7 +193,7 @@ def _add_arrow(steps: list[Step], step: Step) -> None:
         steps.append(step)
 
 
-def _add_remark(steps: list[Step], row: SequenceRow) -> None:
+def _add_remark(steps: list[DiagramRow], row: SequenceRow) -> None:
     """Append a remark. A note shares the row of the request that reached its node, unless a reply
     or an earlier copy has followed that request.
     """
@@ -211,14 +211,14 @@ def _add_remark(steps: list[Step], row: SequenceRow) -> None:
         if step.links and step.links[0].target == remark.node and step.remark is None:
             steps[index] = step._replace(remark=remark)
             return
-    steps.append(Step(remark=remark))
+    steps.append(DiagramRow(remark=remark))
 
 
-def has_client(steps: Sequence[Step]) -> bool:
+def has_client(steps: Sequence[DiagramRow]) -> bool:
     return any(CLIENT in link[:2] for step in steps for link in step.links)
 
 
-def shorter_forms(steps: tuple[Step, ...]) -> Iterator[tuple[Step, ...]]:
+def shorter_forms(steps: tuple[DiagramRow, ...]) -> Iterator[tuple[DiagramRow, ...]]:
     """Yield the steps, and then ever shorter forms of an operation or an exchange."""
     yield steps
     for shorten in (_drop_uncounted_replies, _merge_requests, _drop_comments, _merge_copies, _merge_requests):  # fmt: skip
@@ -226,17 +226,17 @@ def shorter_forms(steps: tuple[Step, ...]) -> Iterator[tuple[Step, ...]]:
         yield steps
 
 
-def with_merged_copies(steps: tuple[Step, ...]) -> tuple[Step, ...]:
+def with_merged_copies(steps: tuple[DiagramRow, ...]) -> tuple[DiagramRow, ...]:
     """Return an operation whose replies are one row of marks. Each request keeps its own arrow."""
     return tuple(_merge_copies(tuple(_drop_uncounted_replies(steps))))
 
 
-def _drop_uncounted_replies(steps: tuple[Step, ...]) -> Iterator[Step]:
+def _drop_uncounted_replies(steps: tuple[DiagramRow, ...]) -> Iterator[DiagramRow]:
     return (step for step in steps if step.weight != "minor")
 
 
-def _merge_requests(steps: tuple[Step, ...]) -> Iterator[Step]:
-    merged: list[Step] = []
+def _merge_requests(steps: tuple[DiagramRow, ...]) -> Iterator[DiagramRow]:
+    merged: list[DiagramRow] = []
     for step in steps:
         if merged and _is_same_request(merged[-1], step):
             merged[-1] = merged[-1]._replace(links=merged[-1].links + step.links, remark=None)
@@ -245,7 +245,7 @@ def _merge_requests(steps: tuple[Step, ...]) -> Iterator[Step]:
     return iter(merged)
 
 
-def _is_same_request(first: Step, second: Step) -> bool:
+def _is_same_request(first: DiagramRow, second: DiagramRow) -> bool:
     if not first.links or not second.links or first.is_reply:
         return False
     if is_counted_copy(first.remark) or is_counted_copy(second.remark):
@@ -253,22 +253,22 @@ def _is_same_request(first: Step, second: Step) -> bool:
     return (first.links[0].source, first.labels) == (second.links[0].source, second.labels)
 
 
-def _drop_comments(steps: tuple[Step, ...]) -> Iterator[Step]:
+def _drop_comments(steps: tuple[DiagramRow, ...]) -> Iterator[DiagramRow]:
     for step in steps:
         remark = step.remark
         if step.links or remark is None or remark.is_decision or is_counted_copy(remark):
             yield step
 
 
-def is_counted_copy(mark: Step | Remark | None) -> bool:
+def is_counted_copy(mark: DiagramRow | Remark | None) -> bool:
     meaning = mark.meaning if mark is not None else None
     return meaning is not None and meaning.kind in _COPIES and meaning.count > 0
 
 
-def _merge_copies(steps: tuple[Step, ...]) -> Iterator[Step]:
+def _merge_copies(steps: tuple[DiagramRow, ...]) -> Iterator[DiagramRow]:
     """Replace the copies that a quorum counted by one row, with a mark on each of their nodes."""
-    rows: list[Step] = []
-    uncounted: list[Step] = []  # The rows since the last decision, without their copies.
+    rows: list[DiagramRow] = []
+    uncounted: list[DiagramRow] = []  # The rows since the last decision, without their copies.
     start, verb = 0, "stored"
     for step in steps:
         if step.meaning is not None and step.meaning.kind == "request":
@@ -289,7 +289,7 @@ def _merge_copies(steps: tuple[Step, ...]) -> Iterator[Step]:
     return iter(rows)
 
 
-def _outdated_replies(steps: Sequence[Step]) -> dict[NodeId, Meaning]:
+def _outdated_replies(steps: Sequence[DiagramRow]) -> dict[NodeId, Meaning]:
     replies = [(step.links[0].source, step.meaning) for step in steps if step.links]
     replies += [(step.remark.node, step.remark.meaning) for step in steps if step.remark]
     return {
@@ -297,7 +297,7 @@ def _outdated_replies(steps: Sequence[Step]) -> dict[NodeId, Meaning]:
     }
 
 
-def _copies_row(nodes: Sequence[NodeId], verb: str, outdated: dict[NodeId, Meaning]) -> Step:
+def _copies_row(nodes: Sequence[NodeId], verb: str, outdated: dict[NodeId, Meaning]) -> DiagramRow:
     """Return marks without numbers, because the order of the columns isn't that of the count."""
     marks: list[Remark] = []
     for number, node in enumerate(nodes, 1):
@@ -307,10 +307,10 @@ def _copies_row(nodes: Sequence[NodeId], verb: str, outdated: dict[NodeId, Meani
             marks.append(Remark(node, labels, "bad", meaning=meaning))
         else:
             marks.append(Remark(node, (verb,), "good", meaning=Meaning("copy", count=number)))
-    return Step(marks=tuple(marks))
+    return DiagramRow(marks=tuple(marks))
 
 
-def most_important(steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
+def most_important(steps: tuple[DiagramRow, ...], rows: int) -> tuple[DiagramRow, ...]:
     """Return at most `rows` steps. Among equally important steps, the first ones remain."""
     if len(steps) <= rows:
         return steps
@@ -319,7 +319,7 @@ def most_important(steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
     main_arrow = next(iter(repairs or arrows), None)
     is_operation = has_client(steps)
 
-    def importance(step: Step) -> tuple[bool, ...]:
+    def importance(step: DiagramRow) -> tuple[bool, ...]:
         remarks = (*step.marks, *filter(None, [step.remark]))
         is_result = has_client([step]) or any(map(is_counted_copy, (step, *remarks)))
         is_decision = any(remark.is_decision for remark in remarks)

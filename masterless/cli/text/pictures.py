@@ -17,7 +17,7 @@ from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import PicturedStory, request_story
 from tui.explain.ring_state import highlighted_key_location, ring_state
 from tui.explain.stage_pictures.model import StagePicture
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 from tui.panels.cards.column_cards import card_labels, paint_cards
 from tui.panels.cards.columns import ColumnLayout, involved_nodes, lay_out_columns
 from tui.panels.cards.figures import figure_rows, paint_figures
@@ -99,7 +99,11 @@ def stage_as_text(
 
 
 def _draw(
-    scene: Scene, layout: ColumnLayout, steps: tuple[Step, ...], copies: KeyCopies, caption: Caption
+    scene: Scene,
+    layout: ColumnLayout,
+    steps: tuple[DiagramRow, ...],
+    copies: KeyCopies,
+    caption: Caption,
 ) -> TextPicture:
     name_rows = len(card_labels(scene, NO_COPIES, layout.gutter.width))
     box = _ROW._replace(height=name_rows + len(steps))

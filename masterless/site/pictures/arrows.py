@@ -22,7 +22,7 @@ from tui.explain.pictured_story import pictured_story
 from tui.explain.stage_pictures import stage_picture
 from tui.explain.stage_pictures.parts import GOSSIP
 from tui.explain.stages import scene_incident
-from tui.explain.write_steps import Link, Step, is_counted_copy
+from tui.explain.write_steps import DiagramRow, Link, is_counted_copy
 from tui.panels.ring.client import latest_operation
 from tui.pictures.cluster.diagram import Arrow, ClusterDiagram
 from tui.scene import Scene
@@ -82,7 +82,7 @@ def with_story_arrows(diagram: ClusterDiagram, scene: Scene) -> ClusterDiagram:
     return diagram._replace(arrows=tuple(arrows.values()))
 
 
-def _story_steps(scene: Scene) -> Sequence[Step]:
+def _story_steps(scene: Scene) -> Sequence[DiagramRow]:
     """Return the rows of the pictured story. The ring has room for all messages of a detection."""
     story, incident = pictured_story(scene, followed_copies(scene)), scene_incident(scene)
     if details := [step for section in story.sections for step in section.details]:
@@ -97,7 +97,7 @@ def _story_steps(scene: Scene) -> Sequence[Step]:
     return [_with_noted_pings(step) for picture in pictures for step in picture.steps]
 
 
-def _is_hint(step: Step) -> bool:
+def _is_hint(step: DiagramRow) -> bool:
     """Return whether an arrow writes to a fallback node, or delivers such a write."""
     meaning = step.meaning
     if meaning is None:
@@ -107,7 +107,7 @@ def _is_hint(step: Step) -> bool:
     )
 
 
-def _with_noted_pings(step: Step) -> Step:
+def _with_noted_pings(step: DiagramRow) -> DiagramRow:
     """Turn the note about the other nodes' unanswered pings into arrows."""
     meaning = step.meaning
     if step.links or meaning is None or meaning.kind != "unanswered ping":
@@ -116,10 +116,10 @@ def _with_noted_pings(step: Step) -> Step:
     return step._replace(links=links, role=GOSSIP)
 
 
-def _by_importance(steps: Sequence[Step], scene: Scene) -> list[Step]:
+def _by_importance(steps: Sequence[DiagramRow], scene: Scene) -> list[DiagramRow]:
     """Return the rows to draw. An earlier row takes the place of a later one between the same nodes."""
 
-    def of_kinds(kinds: tuple[MarkKind, ...]) -> list[Step]:
+    def of_kinds(kinds: tuple[MarkKind, ...]) -> list[DiagramRow]:
         return [each for each in steps if each.meaning is not None and each.meaning.kind in kinds]
 
     repairs = of_kinds(_REPAIRS)
@@ -133,5 +133,5 @@ def _by_importance(steps: Sequence[Step], scene: Scene) -> list[Step]:
     return messages
 
 
-def _carries_values(step: Step) -> bool:
+def _carries_values(step: DiagramRow) -> bool:
     return step.meaning is not None and bool(step.meaning.values)

@@ -14,7 +14,7 @@ from talk.pictures.story.steps import ScriptedWrite
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.explain.pictured_story import PicturedStory
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 from tui.panels.cards.columns import ColumnLayout
 from tui.panels.cards.key_cards import paint_key_cards
 from tui.panels.cards.large_columns import lay_out_story_columns
@@ -61,14 +61,14 @@ def _has_latest_write(scene: Scene, writes: Sequence[ScriptedWrite]) -> bool:
     return bool(writes) and writes[-1].began >= began
 
 
-def _latest_steps(layout: ColumnLayout, writes: Sequence[ScriptedWrite]) -> tuple[Step, ...]:
+def _latest_steps(layout: ColumnLayout, writes: Sequence[ScriptedWrite]) -> tuple[DiagramRow, ...]:
     """Return the steps of the latest write on each side."""
     latest = {client_x(layout, write.steps[0].links[0]): write for write in writes}
     return tuple(step for write in latest.values() for step in write.steps)
 
 
 def _paint_writes(
-    frame: Frame, scene: Scene, layout: ColumnLayout, steps: tuple[Step, ...], box: Box
+    frame: Frame, scene: Scene, layout: ColumnLayout, steps: tuple[DiagramRow, ...], box: Box
 ) -> None:
     lifelines = box._replace(y=box.y - 1, height=box.height + 1)
     paint_lifelines(frame, scene, layout, lifelines, steps, names=False)

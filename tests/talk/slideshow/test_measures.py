@@ -22,7 +22,7 @@ from talk.slideshow.evidence import UNKNOWN, ClusterStats, FactStatistics
 from talk.slideshow.measures import MEASURES
 from tests.talk.slideshow import stories
 from tui.explain.meaning import Meaning
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 
 EMPTY = ClusterStats(ClusterView(), SECOND, FactStatistics(ClusterView(), SECOND))
 Row = tuple[str, Callable[[], stories.Snapshots], str, str, float | None]
@@ -237,7 +237,7 @@ def test_measure_is_unknown_without_facts(name: str) -> None:
 
 @pytest.mark.parametrize(("outcome", "count"), [("ok", 2), ("not written", 0), ("unknown", None)])
 def test_write_with_an_unknown_outcome_is_neither_acknowledged_nor_refused(outcome, count) -> None:
-    response = Step(meaning=Meaning("response", code=outcome))
+    response = DiagramRow(meaning=Meaning("response", code=outcome))
     write = ScriptedWrite("key", "B", (response,), frozenset(map(NodeId, ("n1", "n2"))))
     assert MEASURES["acked-with"].read(replace(EMPTY, writes=(write,)), ("key",)).value == count
 

@@ -19,7 +19,7 @@ from tui.explain.chapters import current_chapter
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import PicturedStory, pictured_story
 from tui.explain.stage_pictures import stage_picture
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 from tui.scene import Scene
 from tui.tabs.overview.screen import paint
 
@@ -138,7 +138,7 @@ def test_return_draws_one_amber_hint_with_a_badge_and_a_total() -> None:
     scene = interactive(answers_per_s=20).run("kill n4", 6, "start n4", 2).scene
     for size in ((80, 24), (120, 36)):
         drawing = Drawing(partial(paint, scene, *size))
-        drawn = [step for step in drawing.steps if step._replace(margin=()) != Step()]
+        drawn = [step for step in drawing.steps if step._replace(margin=()) != DiagramRow()]
         hint, change, total = drawn[1:4]
         assert ([link.target for link in hint.links], hint.role) == (["n4"], "warn")
         assert [(mark.node, mark.is_decision) for mark in change.marks] == [("n4", True)]

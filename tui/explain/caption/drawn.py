@@ -14,7 +14,7 @@ from cluster.observe.view.model import ClusterView
 from cluster.values.key_names import KeyName
 from cluster.values.members import NodeId
 from tui.explain.meaning import Meaning
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 
 
 class DrawnOperation(NamedTuple):
@@ -49,7 +49,7 @@ class DrawnOperation(NamedTuple):
 
 
 def drawn_operation(
-    view: ClusterView, trace: CausalTrace, steps: Sequence[Step]
+    view: ClusterView, trace: CausalTrace, steps: Sequence[DiagramRow]
 ) -> DrawnOperation | None:
     """Return the operation that the steps of a trace show, or None if they show something else."""
     if trace.subject != "operation":

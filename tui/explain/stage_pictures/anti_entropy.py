@@ -35,7 +35,7 @@ from tui.explain.stage_pictures.parts import (
     who,
     with_cause,
 )
-from tui.explain.write_steps import Remark, Step
+from tui.explain.write_steps import DiagramRow, Remark
 
 
 def anti_entropy(stage: StageContext) -> StagePicture:
@@ -74,7 +74,7 @@ def _without_comparison(stage: StageContext) -> StagePicture:
 
 
 def _followed_repair(
-    stage: StageContext, repair: KeyRepair, result: Sequence[Step]
+    stage: StageContext, repair: KeyRepair, result: Sequence[DiagramRow]
 ) -> StagePicture:
     """Draw how a node found the outdated copy of the followed key, and repaired it."""
     steps = [*_discovery_rows(stage, repair), repair_row(repair)]
@@ -84,7 +84,7 @@ def _followed_repair(
     return picture([*steps, *result], [*steps, *result], text)
 
 
-def _discovery_rows(stage: StageContext, repair: KeyRepair) -> list[Step]:
+def _discovery_rows(stage: StageContext, repair: KeyRepair) -> list[DiagramRow]:
     """Return the messages without which the protocol can't have sent a repair of this kind."""
     forth, back = (repair.source, repair.target), (repair.target, repair.source)
     if repair.kind == "anti-entropy":
@@ -126,7 +126,7 @@ def repair_caption(stage: StageContext, repair: KeyRepair | None) -> Caption:
     return caption(term, "good", (first, second)).stating(*meanings, repair.meaning)
 
 
-def _comparison_row(comparison: Report, repairs: Sequence[Report]) -> Step:
+def _comparison_row(comparison: Report, repairs: Sequence[Report]) -> DiagramRow:
     one, other = comparison.node, comparison.peer
     labels, shared = ("compare",), 0
     if comparison.kind == "compared":
@@ -142,7 +142,7 @@ def _comparison_row(comparison: Report, repairs: Sequence[Report]) -> Step:
     return row
 
 
-def _result_row(stage: StageContext, repaired: Meaning, latest_at: int) -> Step:
+def _result_row(stage: StageContext, repaired: Meaning, latest_at: int) -> DiagramRow:
     keys = counted(repaired.count, "key") if repaired.count else "no key"
     # An episode keeps only some pairs of a large cluster, so their nodes can't be counted.
     nodes = who(repaired.nodes) if len(repaired.nodes) <= 3 else "the replicas"

@@ -26,7 +26,7 @@ from tui.explain.stage_pictures.parts import (
     unobserved,
     who,
 )
-from tui.explain.write_steps import Link, Remark, Step
+from tui.explain.write_steps import DiagramRow, Link, Remark
 
 
 def silent(stage: StageContext) -> StagePicture:
@@ -70,7 +70,7 @@ def silent(stage: StageContext) -> StagePicture:
     return picture(steps, brief, text, opinions_figure(stage))
 
 
-def _indirect_probe_rows(requests: Sequence[Report], relayed: Sequence[Report]) -> list[Step]:
+def _indirect_probe_rows(requests: Sequence[Report], relayed: Sequence[Report]) -> list[DiagramRow]:
     """Return one request for an indirect probe, and the ping that it caused if that was reported."""
     followed = [each for each in requests if each.peer in nodes_of(relayed[:1])] or requests
     if not followed:
@@ -82,22 +82,24 @@ def _indirect_probe_rows(requests: Sequence[Report], relayed: Sequence[Report]) 
     return rows + [_unanswered_ping(each) for each in relayed[:1]]
 
 
-def _request_rows(asked: Meaning, at: int) -> list[Step]:
+def _request_rows(asked: Meaning, at: int) -> list[DiagramRow]:
     """Return a mark for requests of which none is known to have arrived, or no row if none was sent."""
     if not asked.targets:
         return []
     helpers = who(asked.targets)
     labels = f"asks {helpers} to ping {asked.about}", f"asks {helpers}", "asks others", "asks"
-    return [Step(role=GOSSIP, marks=(Remark(asked.nodes[0], labels, GOSSIP, True, asked),), at=at)]
+    return [
+        DiagramRow(role=GOSSIP, marks=(Remark(asked.nodes[0], labels, GOSSIP, True, asked),), at=at)
+    ]
 
 
-def _unanswered_ping(report: Report) -> Step:
+def _unanswered_ping(report: Report) -> DiagramRow:
     labels = unanswered_ping_labels(report.peer)
     link, meaning = (
         Link(report.node, report.peer, "lost"),
         Meaning("unanswered ping", about=report.peer),
     )
-    return Step((link,), labels, GOSSIP, at=report.at, meaning=meaning)
+    return DiagramRow((link,), labels, GOSSIP, at=report.at, meaning=meaning)
 
 
 def _silent_without_probe(stage: StageContext) -> StagePicture:
@@ -144,7 +146,7 @@ def suspect(stage: StageContext) -> StagePicture:
     return picture(steps, brief, text, opinions_figure(stage))
 
 
-def alive_rows(reports: Sequence[Report]) -> list[Step]:
+def alive_rows(reports: Sequence[Report]) -> list[DiagramRow]:
     """Return the arrows by which nodes learned that a node is alive."""
 
     def labels(report: Report) -> tuple[str, ...]:

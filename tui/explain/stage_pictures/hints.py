@@ -74,7 +74,7 @@ from tui.explain.stage_pictures.parts import (
     who,
     with_cause,
 )
-from tui.explain.write_steps import Step, steps_of
+from tui.explain.write_steps import DiagramRow, steps_of
 
 _TRACES: Final = IdentityCache[CausalTrace | None](8)
 
@@ -99,8 +99,8 @@ def traced_writes(stage: StageContext) -> list[ExampleTrace]:
     return [ExampleTrace(each, trace) for each in examples if (trace := _trace_of(each))]
 
 
-def write_rows(view: ClusterView, writes: Sequence[ExampleTrace]) -> tuple[Step, ...]:
-    steps: list[Step] = []
+def write_rows(view: ClusterView, writes: Sequence[ExampleTrace]) -> tuple[DiagramRow, ...]:
+    steps: list[DiagramRow] = []
     for example, trace in writes:
         diagram = sequence_diagram_of(trace, view, KnownValues(example.value))
         first, *rest = steps_of(trace, diagram)
@@ -254,19 +254,19 @@ def lacked_followed_key(stage: StageContext) -> bool:
     return any(each.key == stage.key for each in (*stage.episode.hints, *stage.episode.writes))
 
 
-def _other_hint_row(delivered: Report) -> Step:
+def _other_hint_row(delivered: Report) -> DiagramRow:
     link = delivered.node, delivered.peer
     return arrows(Meaning("followed hint"), [link], ("a hint", "hint"), HINT, delivered.at)
 
 
-def _hint_count_row(delivered: Report) -> Step:
+def _hint_count_row(delivered: Report) -> DiagramRow:
     meaning = Meaning("hints delivered", count=delivered.count)
     labels = counted(delivered.count, "hint"), f"{delivered.count:,}"
     step = arrows(meaning, [(delivered.node, delivered.peer)], labels, "muted", delivered.at)
     return step._replace(is_dim=True)
 
 
-def _hints_total(stage: StageContext, delivered: Sequence[Report]) -> list[Step]:
+def _hints_total(stage: StageContext, delivered: Sequence[Report]) -> list[DiagramRow]:
     if not delivered:
         return []
     meaning = with_cause(stage, _delivered_meaning(delivered))

@@ -18,7 +18,7 @@ from cluster.values.replicas import ArrivalKind
 from tui.explain.meaning import MarkKind, Meaning
 from tui.explain.stage_pictures.model import StageContext
 from tui.explain.stage_pictures.parts import DATA, HINT, arrival_remark, arrival_rows, arrows
-from tui.explain.write_steps import Remark, Step
+from tui.explain.write_steps import DiagramRow, Remark
 
 
 class Mechanism(NamedTuple):
@@ -178,16 +178,16 @@ def key_name(stage: StageContext) -> str:
     return shortened(escape_key(stage.key))
 
 
-def lost_hint_row(stage: StageContext) -> Step | None:
+def lost_hint_row(stage: StageContext) -> DiagramRow | None:
     if (hint := stage.lost_hint) is None:
         return None
     key = key_name(stage).rpartition("/")[2] or key_name(stage)
     labels = f"✕ loses the hint of {key}", "✕ loses this hint", "✕ hint"
     mark = Remark(hint.holder, labels, "bad", True, loss_meaning(hint))
-    return Step(role="bad", marks=(mark,), at=hint.lost_at)
+    return DiagramRow(role="bad", marks=(mark,), at=hint.lost_at)
 
 
-def repair_row(repair: KeyRepair) -> Step:
+def repair_row(repair: KeyRepair) -> DiagramRow:
     """Return the arrow of a repair, with the change that it made."""
     mechanism, value = MECHANISMS[repair.kind], " / ".join(repair.values)
     labels: tuple[str, ...] = (mechanism.label,)
@@ -208,7 +208,7 @@ def repair_row(repair: KeyRepair) -> Step:
     return row
 
 
-def repair_rows(repairs: KeyRepairs, limit: int) -> list[Step]:
+def repair_rows(repairs: KeyRepairs, limit: int) -> list[DiagramRow]:
     """Return the example and further arrows, at most `limit` in all. The changes without a sender
     come first, because below an arrow they would seem to be its effect.
     """
@@ -218,7 +218,7 @@ def repair_rows(repairs: KeyRepairs, limit: int) -> list[Step]:
     return [*arrival_rows(repairs.unexplained), *map(repair_row, shown)]
 
 
-def example_rows(repairs: KeyRepairs) -> list[Step]:
+def example_rows(repairs: KeyRepairs) -> list[DiagramRow]:
     """Return one arrow, or else the changes without a sender."""
     example = repairs.example
     return [repair_row(example)] if example is not None else arrival_rows(repairs.unexplained)

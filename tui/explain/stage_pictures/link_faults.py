@@ -15,7 +15,7 @@ from tui.explain.caption.moment import Caption
 from tui.explain.meaning import Meaning
 from tui.explain.stage_pictures.model import StagePicture
 from tui.explain.stage_pictures.parts import GOSSIP, picture
-from tui.explain.write_steps import Link, Remark, Step
+from tui.explain.write_steps import DiagramRow, Link, Remark
 
 _TITLES: Final = {
     "one-way cut": ("the cut from {0} to {1}", "the one-way cut"),
@@ -41,7 +41,7 @@ def _caption(view: ClusterView, fault: LinkFault, now: int) -> Caption:
 
 
 @lru_cache(maxsize=4)
-def _rows(episode: LinkEpisode) -> tuple[Step, ...]:
+def _rows(episode: LinkEpisode) -> tuple[DiagramRow, ...]:
     fault, messages = episode.fault, episode.messages
     if fault.kind == "delay":
         return _slow_rows(fault.nodes[0], messages)
@@ -51,20 +51,20 @@ def _rows(episode: LinkEpisode) -> tuple[Step, ...]:
     return tuple(_dropped_packets_row(*link) for link in links)
 
 
-def _dropped_packets_row(source: NodeId, target: NodeId) -> Step:
+def _dropped_packets_row(source: NodeId, target: NodeId) -> DiagramRow:
     labels = "packets are dropped", "dropped", "cut"
-    return Step(
+    return DiagramRow(
         (Link(source, target, "lost"),), labels, "bad", meaning=Meaning("fault", code="cut")
     )
 
 
-def _arrow(message: ProbeMessage, labels: tuple[str, ...], role: str) -> Step:
+def _arrow(message: ProbeMessage, labels: tuple[str, ...], role: str) -> DiagramRow:
     link = Link(message.source, message.target, "arrived" if message.has_arrived else "lost")
     meaning = Meaning("message", code=message.kind)
-    return Step((link,), labels, role, is_reply=message.kind == "ack", meaning=meaning)
+    return DiagramRow((link,), labels, role, is_reply=message.kind == "ack", meaning=meaning)
 
 
-def _probe_row(message: ProbeMessage, target: NodeId) -> Step:
+def _probe_row(message: ProbeMessage, target: NodeId) -> DiagramRow:
     """Return one message of a probe across a cut."""
     if message.kind == "pingreq":
         row = _arrow(message, (*indirect_probe_labels(target), f"{target}?"), GOSSIP)
@@ -79,11 +79,11 @@ def _probe_row(message: ProbeMessage, target: NodeId) -> Step:
     return row._replace(meaning=Meaning("message", about=target, code=message.kind))
 
 
-def _slow_rows(slow: NodeId, messages: tuple[ProbeMessage, ...]) -> tuple[Step, ...]:
+def _slow_rows(slow: NodeId, messages: tuple[ProbeMessage, ...]) -> tuple[DiagramRow, ...]:
     """Mark only the slow node. The reply of another node shows the usual time."""
     labels = "sends every packet late", "sends late", "slow"
     mark = Remark(slow, labels, "warn", True, Meaning("fault", code="slow"))
-    rows = [Step(role="warn", marks=(mark,))]
+    rows = [DiagramRow(role="warn", marks=(mark,))]
     for message in messages:
         if message.kind == "ack":
             took = latency(message.round_trip_us)

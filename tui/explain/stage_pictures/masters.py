@@ -28,7 +28,7 @@ from tui.explain.stage_pictures.parts import (
     values_text,
     who,
 )
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 
 
 def failover(stage: StageContext) -> StagePicture:
@@ -70,7 +70,7 @@ def _master_labels(report: Report) -> tuple[str, ...]:
     return f"serves as master, term {report.count}", "serves as master", "master"
 
 
-def _without_new_master(stage: StageContext, steps: list[Step]) -> StagePicture:
+def _without_new_master(stage: StageContext, steps: list[DiagramRow]) -> StagePicture:
     if stage.record.overtaken:
         steps = [*steps, no_report("serves", "no other node became master", "no new master")]
         first = "No other node became master before the fault ended."
@@ -106,7 +106,7 @@ def _failover_caption(stage: StageContext, master: NodeId, voters: Sequence[Node
     )
 
 
-def master_copy_rows(copies: Sequence[Report]) -> list[Step]:
+def master_copy_rows(copies: Sequence[Report]) -> list[DiagramRow]:
     by_master: dict[str, list[Report]] = {}
     for each in copies:
         by_master.setdefault(each.peer, []).append(each)

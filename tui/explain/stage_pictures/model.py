@@ -27,7 +27,7 @@ from cluster.observe.view.model import ClusterView
 from cluster.values.members import NodeId
 from tui.explain.caption.moment import Caption
 from tui.explain.meaning import Meaning
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 
 _LATE_US: Final[dict[ReportKind, int]] = {
     "follows": SECOND,
@@ -57,8 +57,8 @@ class Figure(NamedTuple):
 
 
 class StagePicture(NamedTuple):
-    steps: tuple[Step, ...]
-    brief_steps: tuple[Step, ...]
+    steps: tuple[DiagramRow, ...]
+    brief_steps: tuple[DiagramRow, ...]
     """The stage's one example, and then at most one total, which is a note."""
     caption: Caption
     figure: Figure | None = None
@@ -68,7 +68,7 @@ class StagePicture(NamedTuple):
     """The cards at the end of the stage. None while it runs, or if its end wasn't observed."""
     title: str = ""
     """The name of the example, if another mechanism did the stage's work for the followed key."""
-    lost_hint: Step | None = None
+    lost_hint: DiagramRow | None = None
     """The loss of the followed key's hint, which preceded the stage."""
 
 

@@ -27,7 +27,7 @@ from tui.explain.stage_pictures.parts import (
     values_text,
     who,
 )
-from tui.explain.write_steps import Remark, Step
+from tui.explain.write_steps import DiagramRow, Remark
 
 
 def replicas(count: int) -> str:
@@ -78,7 +78,7 @@ def missing_replicas(stage: StageContext) -> list[Meaning]:
     return [Meaning("replicas missing", count=stage.record.missing)] if stage.record.missing else []
 
 
-def transfer_example(stage: StageContext) -> list[Step]:
+def transfer_example(stage: StageContext) -> list[DiagramRow]:
     """Return the message that carried the followed key, or else the first transfer. A join shows
     every source of the new node.
     """
@@ -96,7 +96,7 @@ def transfer_example(stage: StageContext) -> list[Step]:
     return [arrows(Meaning("followed copy"), links, labels, DATA, shown[0].at)]
 
 
-def receiver_rows(stage: StageContext) -> list[Step]:
+def receiver_rows(stage: StageContext) -> list[DiagramRow]:
     """Return a row with the number of replicas that each node copied, if several nodes did."""
     filled = [each for each in stage.reports("filled") if each.node]
     if len(filled) < 2 or not stage.reports("transferred") or not _has_every_transfer(stage):
@@ -108,7 +108,7 @@ def receiver_rows(stage: StageContext) -> list[Step]:
     return marks("replicas copied", filled, labels, DATA)
 
 
-def transfer_total(stage: StageContext) -> list[Step]:
+def transfer_total(stage: StageContext) -> list[DiagramRow]:
     """Return a note about all the replicas that a stage moved, or no row if it moved none."""
     if (copied := received_replicas(stage)) is None:
         return []
@@ -134,7 +134,7 @@ def transfer_total(stage: StageContext) -> list[Step]:
     return [note(copied._replace(code=ALL_COPIED), *variants, role="good", at=at)]
 
 
-def _transfers_and_total(stage: StageContext) -> tuple[list[Step], list[Step]]:
+def _transfers_and_total(stage: StageContext) -> tuple[list[DiagramRow], list[DiagramRow]]:
     """Return all rows about the replicas that a stage moved, and their brief form."""
     example, result = transfer_example(stage), transfer_total(stage)
     rows = repair_rows(key_repairs(stage), 2) or example
@@ -162,7 +162,7 @@ def re_replicate(stage: StageContext) -> StagePicture:
     if not removals and not stage.reports("filled"):
         return unobserved("replicas copied", "a change of the ring")
     absent = stage.subject or "the other side"
-    steps: list[Step] = []
+    steps: list[DiagramRow] = []
     if removals:
         removed = opinion_meaning(removals, stage.subject)
         variants = (
@@ -177,7 +177,7 @@ def re_replicate(stage: StageContext) -> StagePicture:
     return picture([*steps, *kept, *rows], brief or steps, text, figure)
 
 
-def _kept_hint_rows(stage: StageContext) -> list[Step]:
+def _kept_hint_rows(stage: StageContext) -> list[DiagramRow]:
     """Mark the new replica of the followed key if it needed no transfer, because it had the hint."""
     snapshot = stage.episode.snapshots.get("rebuilt")
     hints = [each for each in stage.episode.hints if each.key == stage.key]
@@ -189,7 +189,7 @@ def _kept_hint_rows(stage: StageContext) -> list[Step]:
         return []
     labels = "its hint becomes a replica", "hint → replica", "replica"
     mark = Remark(hint.holder, labels, "good", True, Meaning("fallback", about=hint.target))
-    return [Step(role="good", marks=(mark,), at=stage.record.began)]
+    return [DiagramRow(role="good", marks=(mark,), at=stage.record.began)]
 
 
 def _rebuild_caption(stage: StageContext, absent: str) -> Caption:

@@ -14,7 +14,7 @@ from tui.explain.background import OTHER_CLIENTS, is_mostly_background
 from tui.explain.caption.moment import Caption, caption, names
 from tui.explain.meaning import MarkKind, Meaning
 from tui.explain.stage_pictures.model import Cell, Figure, StageContext, StagePicture
-from tui.explain.write_steps import Link, Remark, Step
+from tui.explain.write_steps import DiagramRow, Link, Remark
 
 ROWS_MAX: Final = 4
 """Maximum number of similar arrows that get a row each."""
@@ -77,17 +77,19 @@ def values_text(values: Sequence[str]) -> str:
     return " and ".join(values) if len(values) <= 2 else counted(len(values), "value")
 
 
-def note(meaning: Meaning, *variants: str, role: str | None = None, at: int = 0) -> Step:
+def note(meaning: Meaning, *variants: str, role: str | None = None, at: int = 0) -> DiagramRow:
     """Return a text across the lifelines. It is dim unless it has a colour role."""
-    return Step(role=role or "muted", note=variants, at=at, meaning=meaning, is_dim=role is None)
+    return DiagramRow(
+        role=role or "muted", note=variants, at=at, meaning=meaning, is_dim=role is None
+    )
 
 
-def no_report(kind: MarkKind, *variants: str) -> Step:
+def no_report(kind: MarkKind, *variants: str) -> DiagramRow:
     """Return a note that no node has reported work of this kind."""
     return note(Meaning("no report", code=kind), *variants)
 
 
-def marks(kind: MarkKind, reports: Sequence[Report], labels: Labels, role: str) -> list[Step]:
+def marks(kind: MarkKind, reports: Sequence[Report], labels: Labels, role: str) -> list[DiagramRow]:
     """Return a row with a mark on each node that made a report, or no row if there is none."""
     if not reports:
         return []
@@ -96,7 +98,7 @@ def marks(kind: MarkKind, reports: Sequence[Report], labels: Labels, role: str) 
         meaning = Meaning(kind, about=each.about or each.peer, count=each.count, code=each.kind)
         each_node[each.node] = Remark(each.node, labels(each), role, True, meaning)
     remarks = tuple(each_node.values())
-    return [Step(role=role, marks=remarks, at=reports[0].at, last_at=reports[-1].at)]
+    return [DiagramRow(role=role, marks=remarks, at=reports[0].at, last_at=reports[-1].at)]
 
 
 def arrows(
@@ -105,13 +107,13 @@ def arrows(
     labels: tuple[str, ...],
     role: str,
     at: int,
-) -> Step:
+) -> DiagramRow:
     unique = tuple(Link(*each) for each in dict.fromkeys(links))
     weight = "notable" if meaning.kind == "followed hint" else "usual"
-    return Step(unique, labels, role, at=at, meaning=meaning, weight=weight)
+    return DiagramRow(unique, labels, role, at=at, meaning=meaning, weight=weight)
 
 
-def gossip_rows(reports: Sequence[Report], labels: Labels) -> list[Step]:
+def gossip_rows(reports: Sequence[Report], labels: Labels) -> list[DiagramRow]:
     """Return an arrow to each node that another node told, with one row for each teller and news."""
     by_teller: dict[tuple[NodeId, NodeId], list[Report]] = {}
     for each in reports:
@@ -119,7 +121,7 @@ def gossip_rows(reports: Sequence[Report], labels: Labels) -> list[Step]:
             by_teller.setdefault((each.peer, each.about), []).append(each)
     groups = list(by_teller.values())
     shown = groups if len(groups) <= ROWS_MAX else groups[:1]
-    rows: list[Step] = []
+    rows: list[DiagramRow] = []
     for group in shown:
         first, links = group[0], [(each.peer, each.node) for each in group]
         news = Meaning("news", about=first.about, code=first.kind)
@@ -149,12 +151,12 @@ def arrival_remark(arrival: KeyArrival, role: str = "good") -> Remark:
     return Remark(arrival.node, labels, role, True, arrival_meaning(arrival))
 
 
-def arrival_rows(arrivals: Sequence[KeyArrival], role: str = "good") -> list[Step]:
+def arrival_rows(arrivals: Sequence[KeyArrival], role: str = "good") -> list[DiagramRow]:
     """Return a row that marks the changes which no known message explains."""
     if not arrivals:
         return []
     changes = tuple(arrival_remark(each, role) for each in arrivals)
-    return [Step(role=role, marks=changes, at=min(each.at for each in arrivals))]
+    return [DiagramRow(role=role, marks=changes, at=min(each.at for each in arrivals))]
 
 
 def opinions_figure(stage: StageContext) -> Figure | None:
@@ -200,8 +202,8 @@ def partitions_figure(before: ClusterSnapshot | None, after: ClusterSnapshot | N
 
 
 def picture(
-    steps: Sequence[Step],
-    brief_steps: Sequence[Step],
+    steps: Sequence[DiagramRow],
+    brief_steps: Sequence[DiagramRow],
     text: Caption,
     figure: Figure | None = None,
 ) -> StagePicture:

@@ -20,7 +20,7 @@ from tui.explain.stage_pictures.parts import (
     reporters,
     unobserved,
 )
-from tui.explain.write_steps import Remark, Step
+from tui.explain.write_steps import DiagramRow, Remark
 
 
 def rejoin(stage: StageContext) -> StagePicture:
@@ -102,7 +102,7 @@ def converged(stage: StageContext) -> StagePicture:
     else:
         agreed = Meaning("agreement", tuple(agreeing))
         ticks = tuple(Remark(name, ("✓ agrees", "✓"), "good", True, agreed) for name in agreeing)
-        steps = [Step(role="good", marks=ticks, at=stage.record.ended)]
+        steps = [DiagramRow(role="good", marks=ticks, at=stage.record.ended)]
         text = _agreement_caption(stage, len(agreeing), topic).stating(
             agreed, *missing_replicas(stage)
         )

@@ -8,7 +8,7 @@ from typing import Final
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
 from tui.draw.tiles import paint_centred, paint_tile
-from tui.explain.write_steps import Step, most_important
+from tui.explain.write_steps import DiagramRow, most_important
 from tui.panels.cards.columns import ColumnLayout
 from tui.panels.messages.lifelines import paint_steps
 from tui.panels.messages.step_labels import Span, labels_of, remark_label, spans_of
@@ -21,7 +21,7 @@ _WIDE_LENGTH_MIN: Final = 9
 
 
 def paint_arrows(
-    frame: Frame, scene: Scene, layout: ColumnLayout, box: Box, steps: Sequence[Step]
+    frame: Frame, scene: Scene, layout: ColumnLayout, box: Box, steps: Sequence[DiagramRow]
 ) -> None:
     """Draw the most important steps, and widen those that aren't dim."""
     steps = most_important(tuple(steps), box.height)
@@ -38,8 +38,8 @@ def paint_rows(
     scene: Scene,
     layout: ColumnLayout,
     box: Box,
-    steps: Sequence[Step],
-    wide: Sequence[Step],
+    steps: Sequence[DiagramRow],
+    wide: Sequence[DiagramRow],
 ) -> None:
     """Draw steps that fit into `box`. Those in `wide` take three rows."""
     wide = wide if supports_half_blocks(scene) else ()
@@ -65,7 +65,7 @@ def paint_rows(
         y += height + gap
 
 
-def wide_label(layout: ColumnLayout, step: Step) -> str:
+def wide_label(layout: ColumnLayout, step: DiagramRow) -> str:
     """Return the label that fits on a single wide arrow that has arrived."""
     length = max((abs(span.end - span.start) for span in spans_of(layout, step)), default=0)
     return first_fitting(step.labels, length - len(_HEAD[0]))
@@ -77,7 +77,7 @@ def _can_widen(spans: Sequence[Span]) -> bool:
     return len(ends) == 2 and max(ends) - min(ends) >= _WIDE_LENGTH_MIN
 
 
-def _paint_wide_marks(frame: Frame, layout: ColumnLayout, box: Box, step: Step) -> None:
+def _paint_wide_marks(frame: Frame, layout: ColumnLayout, box: Box, step: DiagramRow) -> None:
     """Draw each mark as a tile below its node's card."""
     for label in labels_of(layout, step):
         middle = label.x + len(label.cells) // 2
@@ -89,7 +89,7 @@ def _paint_wide_marks(frame: Frame, layout: ColumnLayout, box: Box, step: Step) 
         paint_tile(frame, tile, [label.text.strip()], fill, half_blocks=True)
 
 
-def _paint_wide_arrow(frame: Frame, y: int, step: Step, spans: Sequence[Span]) -> None:
+def _paint_wide_arrow(frame: Frame, y: int, step: DiagramRow, spans: Sequence[Span]) -> None:
     """Draw one message, or an exchange between two nodes, as a bar with a large head."""
     left, right = sorted((spans[0].start, spans[0].end))
     for span in spans:

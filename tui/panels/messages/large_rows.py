@@ -10,7 +10,7 @@ from tui.explain.chapter_story import Section
 from tui.explain.enlarged_story import carries_key, main_section
 from tui.explain.guided_rows import requests_of
 from tui.explain.pictured_story import PicturedStory
-from tui.explain.write_steps import Remark, Step, has_client, most_important, shorter_forms
+from tui.explain.write_steps import DiagramRow, Remark, has_client, most_important, shorter_forms
 from tui.panels.cards.columns import ColumnLayout
 from tui.panels.messages.large_arrows import WIDE_ROWS, wide_label
 from tui.panels.messages.step_labels import remark_label
@@ -19,8 +19,8 @@ from tui.panels.messages.story_rows import ROWS_MIN
 
 
 class Rows(NamedTuple):
-    steps: tuple[Step, ...]
-    wide: tuple[Step, ...]
+    steps: tuple[DiagramRow, ...]
+    wide: tuple[DiagramRow, ...]
 
 
 def enlarged_rows(layout: ColumnLayout, story: PicturedStory, height: int) -> list[Rows]:
@@ -35,7 +35,7 @@ def enlarged_rows(layout: ColumnLayout, story: PicturedStory, height: int) -> li
     return [_request_rows(layout, request, height) for request in requests]
 
 
-def _request_rows(layout: ColumnLayout, steps: tuple[Step, ...], height: int) -> Rows:
+def _request_rows(layout: ColumnLayout, steps: tuple[DiagramRow, ...], height: int) -> Rows:
     """Widen the response and then the hint, unless the request needs their rows."""
     _, steps = islice(shorter_forms(steps), 2)  # This form has no replies that came too late.
     rows = fitted(layout, steps, max(min(height, ROWS_MIN), height - (WIDE_ROWS - 1)))
@@ -46,11 +46,11 @@ def _request_rows(layout: ColumnLayout, steps: tuple[Step, ...], height: int) ->
     return _widened(rows, [*responses, *hints], height)
 
 
-def _is_response(step: Step) -> bool:
+def _is_response(step: DiagramRow) -> bool:
     return step.is_reply and has_client([step])
 
 
-def _with_whole_result(layout: ColumnLayout, step: Step) -> Step:
+def _with_whole_result(layout: ColumnLayout, step: DiagramRow) -> DiagramRow:
     """Put the result of a read beside its arrow, if the arrow is too short for it."""
     if not _is_response(step) or wide_label(layout, step) == step.labels[0]:
         return step
@@ -68,7 +68,7 @@ def _chapter_rows(layout: ColumnLayout, sections: Sequence[Section], height: int
     free = height - (WIDE_ROWS - 1) - len(focus)
     others = sorted((each for each in sections if each.steps), key=lambda each: each.rank)
     others = [each for each in others if each is not main][: max(0, free)]
-    rows: list[Step] = []
+    rows: list[DiagramRow] = []
     for section in sections:
         if section is main:
             rows += focus
@@ -79,7 +79,7 @@ def _chapter_rows(layout: ColumnLayout, sections: Sequence[Section], height: int
     return _widened(tuple(rows), widest, height)
 
 
-def _widened(rows: tuple[Step, ...], candidates: Sequence[Step], height: int) -> Rows:
+def _widened(rows: tuple[DiagramRow, ...], candidates: Sequence[DiagramRow], height: int) -> Rows:
     """Widen as many candidates as fit, in their order."""
     count = (height - len(rows)) // (WIDE_ROWS - 1)
     return Rows(rows, tuple(dict.fromkeys(candidates))[: max(0, count)])

@@ -10,7 +10,7 @@ from cluster.util.glyphs import SETS
 from cluster.util.text_width import text_width
 from tui.draw.frame import CellStyle, Frame, intern_style
 from tui.draw.panel import Box, first_fitting, fit
-from tui.explain.write_steps import Step, has_client
+from tui.explain.write_steps import DiagramRow, has_client
 from tui.panels.cards.column_cards import header_style
 from tui.panels.cards.columns import Column, ColumnLayout
 from tui.panels.messages.sequence_diagram import highlight_box
@@ -30,7 +30,7 @@ def paint_lifelines(
     scene: Scene,
     layout: ColumnLayout,
     box: Box,
-    steps: Sequence[Step],
+    steps: Sequence[DiagramRow],
     *,
     names: bool = True,
 ) -> None:
@@ -69,7 +69,9 @@ def _paint_client_name(frame: Frame, layout: ColumnLayout, x: int, row: Box, *, 
     frame.text(left, row.y, label, "title", bg="done.bg", bold=True)
 
 
-def paint_margin_heading(frame: Frame, layout: ColumnLayout, y: int, steps: Sequence[Step]) -> None:
+def paint_margin_heading(
+    frame: Frame, layout: ColumnLayout, y: int, steps: Sequence[DiagramRow]
+) -> None:
     """Say from when the margin's times count, in the row of the lifelines' names."""
     if any(step.margin for step in steps) and not has_client(steps):
         first = layout.columns[0]
@@ -82,7 +84,7 @@ def paint_steps(
     scene: Scene,
     layout: ColumnLayout,
     box: Box,
-    steps: tuple[Step, ...],
+    steps: tuple[DiagramRow, ...],
     highlighted: int | None,
 ) -> None:
     """Draw one step in each row of `box`. The steps come from `step_rows`."""
@@ -99,7 +101,9 @@ def paint_steps(
         highlight_step(frame, scene, box, steps, highlighted)
 
 
-def highlight_step(frame: Frame, scene: Scene, box: Box, steps: Sequence[Step], index: int) -> None:
+def highlight_step(
+    frame: Frame, scene: Scene, box: Box, steps: Sequence[DiagramRow], index: int
+) -> None:
     """Highlight one of the steps that `paint_steps` has drawn. Blank rows don't count."""
     rows = [y for y, step in enumerate(steps, box.y) if step is not BLANK]
     for y in rows[index : index + 1]:
@@ -107,7 +111,7 @@ def highlight_step(frame: Frame, scene: Scene, box: Box, steps: Sequence[Step], 
         highlight_box(frame, Box(box.x, y, box.width, 1))
 
 
-def _with_own_tick(scene: Scene, step: Step) -> Step:
+def _with_own_tick(scene: Scene, step: DiagramRow) -> DiagramRow:
     """Return the step with the tick of the glyph set, which the cards use too."""
     tick = SETS[scene.glyphs].yes
     if tick == "✓":
@@ -121,7 +125,9 @@ def _with_own_tick(scene: Scene, step: Step) -> Step:
     return step._replace(remark=remark, marks=marks, note=translate(step.note))
 
 
-def _paint_arrows(frame: Frame, scene: Scene, layout: ColumnLayout, y: int, step: Step) -> None:
+def _paint_arrows(
+    frame: Frame, scene: Scene, layout: ColumnLayout, y: int, step: DiagramRow
+) -> None:
     spans = spans_of(layout, step)
     if not spans:
         return

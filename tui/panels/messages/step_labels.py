@@ -18,7 +18,7 @@ from cluster.util.grammar import counted
 from cluster.util.text_width import text_width
 from tui.draw.frame import CellStyle
 from tui.draw.panel import first_fitting, fit
-from tui.explain.write_steps import Link, Remark, Step
+from tui.explain.write_steps import DiagramRow, Link, Remark
 from tui.panels.cards.columns import Column, ColumnLayout
 
 CLIENT_LABEL: Final = " client "
@@ -59,7 +59,7 @@ def client_x(layout: ColumnLayout, call: Link) -> int:
     return walls[-1] + max(1, lane // 3)
 
 
-def spans_of(layout: ColumnLayout, step: Step) -> list[Span]:
+def spans_of(layout: ColumnLayout, step: DiagramRow) -> list[Span]:
     """Return the arrows between different lifelines. A message that hasn't arrived ends at a wall."""
     spans: dict[tuple[int, int], Span] = {}
     for link in step.links:
@@ -76,7 +76,7 @@ def spans_of(layout: ColumnLayout, step: Step) -> list[Span]:
     return list(spans.values())
 
 
-def labels_of(layout: ColumnLayout, step: Step) -> list[Label]:
+def labels_of(layout: ColumnLayout, step: DiagramRow) -> list[Label]:
     """Return all texts of a row, except for its margin."""
     if step.marks:
         return list(_mark_labels(layout, step))
@@ -91,14 +91,14 @@ def margin_width(layout: ColumnLayout) -> int:
     return layout.columns[0].centre - layout.gutter.x - 1
 
 
-def margin_label(layout: ColumnLayout, step: Step) -> Label:
+def margin_label(layout: ColumnLayout, step: DiagramRow) -> Label:
     """Return the text to the left of the lifelines. The row's other labels leave room for it."""
     width = margin_width(layout)
     text = first_fitting(step.margin, width) or fit("".join(step.margin[-1:]), width)
     return Label(layout.gutter.x, text, CellStyle("faint"))
 
 
-def _side_of(layout: ColumnLayout, x: int, step: Step) -> range:
+def _side_of(layout: ColumnLayout, x: int, step: DiagramRow) -> range:
     """Return the cells that no wall separates from `x`, without those of the row's margin."""
     left, last = margin_label(layout, step).cells.stop + 1, layout.columns[-1]
     start = max([left, *(wall + 1 for wall in layout.walls if wall < x)])
@@ -121,7 +121,7 @@ def _style_of(remark: Remark) -> CellStyle:
     )
 
 
-def _arrow_label(layout: ColumnLayout, step: Step, spans: Sequence[Span]) -> Label | None:
+def _arrow_label(layout: ColumnLayout, step: DiagramRow, spans: Sequence[Span]) -> Label | None:
     senders = {span.start for span in spans}
     # Between two receivers, the label would seem to be a message from one of them to the other.
     is_fan_out = len(senders) == 1 < len(spans)
@@ -153,7 +153,7 @@ def _longest_shaft(layout: ColumnLayout, spans: Sequence[Span]) -> range:
     return max((range(a + 1, b) for a, b in pairwise(sorted(stops))), key=len)
 
 
-def is_hint_arrow(step: Step) -> bool:
+def is_hint_arrow(step: DiagramRow) -> bool:
     """Return whether a step sends a write to a fallback node, with a remark about the absent node."""
     remark = step.remark
     if remark is None or remark.meaning is None or step.meaning is None:
@@ -161,13 +161,15 @@ def is_hint_arrow(step: Step) -> bool:
     return remark.meaning.kind == "fallback" and remark.meaning.about == step.meaning.about
 
 
-def with_remark_on_arrow(layout: ColumnLayout, step: Step, remark: Remark) -> Step | None:
+def with_remark_on_arrow(
+    layout: ColumnLayout, step: DiagramRow, remark: Remark
+) -> DiagramRow | None:
     """Return the step with a label that ends with the remark, or None if that doesn't fit."""
     merged = step._replace(labels=(f"{step.labels[0]} {remark.labels[-1]}",), remark=None)
     return merged if _arrow_label(layout, merged, spans_of(layout, step)) else None
 
 
-def remark_label(layout: ColumnLayout, step: Step) -> Label | None:
+def remark_label(layout: ColumnLayout, step: DiagramRow) -> Label | None:
     """Return the remark beside the end of an arrow, or None if it needs a row of its own."""
     remark, spans = step.remark, spans_of(layout, step)
     x = layout.lifeline_of(remark.node) if remark is not None else None
@@ -196,7 +198,7 @@ _SOME_NODES: Final = ("others too", "more")
 """The texts of the remaining nodes' marks if a count would cover only the sampled nodes."""
 
 
-def _mark_labels(layout: ColumnLayout, step: Step) -> Iterator[Label]:
+def _mark_labels(layout: ColumnLayout, step: DiagramRow) -> Iterator[Label]:
     """Yield each mark on its node's lifeline. The column of the remaining nodes counts its marks."""
     marked: dict[Column, list[Remark]] = {}
     for column in layout.columns:
@@ -229,7 +231,7 @@ def _combined_texts(marks: Sequence[Remark], nodes: int) -> tuple[str, ...]:
 
 
 def _room_of_mark(
-    layout: ColumnLayout, step: Step, column: Column, marked: Container[Column]
+    layout: ColumnLayout, step: DiagramRow, column: Column, marked: Container[Column]
 ) -> range:
     """Return the cells of a column, and those up to each neighbouring lifeline that has no mark."""
     room, index = _room_between_lifelines(layout, step, column.centre), layout.columns.index(column)
@@ -241,14 +243,14 @@ def _room_of_mark(
     return range(start, stop)
 
 
-def _room_between_lifelines(layout: ColumnLayout, step: Step, x: int) -> range:
+def _room_between_lifelines(layout: ColumnLayout, step: DiagramRow, x: int) -> range:
     """Return the cells around the lifeline at `x`, up to the neighbouring lifelines."""
     side, lifelines = _side_of(layout, x, step), [column.centre for column in layout.columns]
     start = max([side.start, *(other + 1 for other in lifelines if other < x)])
     return range(start, min([side.stop, *(other for other in lifelines if other > x)]))
 
 
-def _note_label(layout: ColumnLayout, step: Step) -> Label:
+def _note_label(layout: ColumnLayout, step: DiagramRow) -> Label:
     """Return a band across the lifelines. In a split, it is on the side of its nodes if they have
     one, and else on the widest side.
     """

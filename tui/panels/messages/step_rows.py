@@ -1,4 +1,4 @@
-"""Gives the steps of a picture their rows. An empty `Step` is a blank row."""
+"""Gives the steps of a picture their rows. An empty `DiagramRow` is a blank row."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from typing import Final
 
 from cluster.observe.view.node_labels import with_labels
 from tui.explain.write_steps import (
+    DiagramRow,
     Remark,
-    Step,
     has_client,
     is_counted_copy,
     most_important,
@@ -22,16 +22,18 @@ from tui.panels.messages.step_labels import (
     with_remark_on_arrow,
 )
 
-BLANK: Final = Step()
+BLANK: Final = DiagramRow()
 _TALL_FROM: Final = 18
 """Rows from which the steps are three rows apart, instead of at most two."""
 OPERATION_ROWS: Final = 10
 """Rows of a forwarded write in full detail."""
 
 
-def condensed(layout: ColumnLayout, steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
+def condensed(
+    layout: ColumnLayout, steps: tuple[DiagramRow, ...], rows: int
+) -> tuple[DiagramRow, ...]:
     """Return the most detailed form of the steps that has at most `rows` rows, or else the shortest."""
-    drawn: tuple[Step, ...] = ()
+    drawn: tuple[DiagramRow, ...] = ()
     for form in shorter_forms(steps):
         drawn = with_own_rows(layout, form)
         if len(drawn) <= rows:
@@ -39,14 +41,19 @@ def condensed(layout: ColumnLayout, steps: tuple[Step, ...], rows: int) -> tuple
     return drawn
 
 
-def fitted(layout: ColumnLayout, steps: tuple[Step, ...], rows: int) -> tuple[Step, ...]:
+def fitted(
+    layout: ColumnLayout, steps: tuple[DiagramRow, ...], rows: int
+) -> tuple[DiagramRow, ...]:
     """Return at most `rows` rows, without blank ones."""
     return most_important(condensed(layout, steps, rows), rows)
 
 
 def most_detailed(
-    layout: ColumnLayout, steps: tuple[Step, ...], brief_steps: tuple[Step, ...], rows: int
-) -> tuple[Step, ...]:
+    layout: ColumnLayout,
+    steps: tuple[DiagramRow, ...],
+    brief_steps: tuple[DiagramRow, ...],
+    rows: int,
+) -> tuple[DiagramRow, ...]:
     """Return all steps of a stage if they fit, and otherwise its example with those that fit too."""
     for form in _shrinking_forms(steps, brief_steps):
         if len(with_own_rows(layout, form)) <= rows:
@@ -55,8 +62,8 @@ def most_detailed(
 
 
 def _shrinking_forms(
-    steps: tuple[Step, ...], example: tuple[Step, ...]
-) -> Iterator[tuple[Step, ...]]:
+    steps: tuple[DiagramRow, ...], example: tuple[DiagramRow, ...]
+) -> Iterator[tuple[DiagramRow, ...]]:
     yield _one_arrow_per_row(steps)
     yield steps
     if all(step in steps for step in example):
@@ -65,9 +72,9 @@ def _shrinking_forms(
             yield tuple(step for step in steps if step not in further[count:])
 
 
-def _one_arrow_per_row(steps: tuple[Step, ...]) -> tuple[Step, ...]:
+def _one_arrow_per_row(steps: tuple[DiagramRow, ...]) -> tuple[DiagramRow, ...]:
     """Give each of a node's messages its own row. In one row, they can be misread as a relay."""
-    rows: list[Step] = []
+    rows: list[DiagramRow] = []
     for step in steps:
         if len({link.source for link in step.links}) == 1 < len(step.links):
             rows += [step._replace(links=(link,)) for link in step.links]
@@ -76,7 +83,7 @@ def _one_arrow_per_row(steps: tuple[Step, ...]) -> tuple[Step, ...]:
     return tuple(rows)
 
 
-def spread(steps: Sequence[Step], rows: int) -> tuple[Step, ...]:
+def spread(steps: Sequence[DiagramRow], rows: int) -> tuple[DiagramRow, ...]:
     """Put blank rows above and between the steps, if there is room for them."""
     if not steps:
         return ()
@@ -85,7 +92,7 @@ def spread(steps: Sequence[Step], rows: int) -> tuple[Step, ...]:
     return (BLANK, *spaced) if len(spaced) < rows else tuple(spaced)
 
 
-def _with_column_labels(layout: ColumnLayout, step: Step) -> Step:
+def _with_column_labels(layout: ColumnLayout, step: DiagramRow) -> DiagramRow:
     """Return a step that names the nodes as their columns do. A client's arrow names a key instead."""
     columns = {each.nodes[0]: each for each in layout.columns if not each.counts_others}
     if has_client([step]) or all(name == each.short_label for name, each in columns.items()):
@@ -107,11 +114,11 @@ def _with_column_labels(layout: ColumnLayout, step: Step) -> Step:
     )
 
 
-def with_own_rows(layout: ColumnLayout, steps: Sequence[Step]) -> tuple[Step, ...]:
+def with_own_rows(layout: ColumnLayout, steps: Sequence[DiagramRow]) -> tuple[DiagramRow, ...]:
     """Return the rows that the columns can show. The values that arrows changed become one row of
     badges below those arrows.
     """
-    rows: list[Step] = []
+    rows: list[DiagramRow] = []
     changes: dict[str, Remark] = {}
     for step in steps:
         change = step.remark if step.remark is not None and _is_change(step.remark) else None
@@ -120,13 +127,13 @@ def with_own_rows(layout: ColumnLayout, steps: Sequence[Step]) -> tuple[Step, ..
             if step.marks and all(map(_is_change, step.marks)):
                 step = step._replace(marks=(*changes.values(), *step.marks))
             else:
-                rows.append(Step(marks=tuple(changes.values())))
+                rows.append(DiagramRow(marks=tuple(changes.values())))
             changes = {}
         if change is not None:
             changes[change.node] = change._replace(is_decision=True)
             step = step._replace(remark=None)
         rows += _rows_of(layout, _with_column_labels(layout, step))
-    return (*rows, Step(marks=tuple(changes.values()))) if changes else tuple(rows)
+    return (*rows, DiagramRow(marks=tuple(changes.values()))) if changes else tuple(rows)
 
 
 def _is_change(remark: Remark) -> bool:
@@ -134,21 +141,21 @@ def _is_change(remark: Remark) -> bool:
     return remark.meaning is not None and remark.meaning.kind in ("value changed", "followed copy")
 
 
-def _carries_value(step: Step) -> bool:
+def _carries_value(step: DiagramRow) -> bool:
     return bool(step.links) and step.meaning is not None and bool(step.meaning.values)
 
 
-def _rows_of(layout: ColumnLayout, step: Step) -> Iterator[Step]:
+def _rows_of(layout: ColumnLayout, step: DiagramRow) -> Iterator[DiagramRow]:
     """Yield a step's row, and a further row for a remark that has no place beside the arrow."""
     if step.links and is_counted_copy(step) and not spans_of(layout, step):
         # Both ends are in the column of the remaining nodes, so there is no arrow.
         copy = Remark(step.links[0].source, step.labels, step.role, meaning=step.meaning)
-        yield Step(marks=(copy,))
+        yield DiagramRow(marks=(copy,))
     if step.remark is None or remark_label(layout, step) is not None:
         if step.marks or step.note or spans_of(layout, step):
             yield step
         return
-    mark = Step(marks=(step.remark,))
+    mark = DiagramRow(marks=(step.remark,))
     if not spans_of(layout, step):
         yield mark._replace(margin=step.margin)
     elif is_hint_arrow(step) and (merged := with_remark_on_arrow(layout, step, step.remark)):

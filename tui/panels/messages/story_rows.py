@@ -10,7 +10,7 @@ from cluster.util.grammar import capitalized
 from cluster.util.memo import IdentityCache
 from tui.explain.chapter_story import Section
 from tui.explain.pictured_story import PicturedStory
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 from tui.panels.cards.columns import ColumnLayout
 from tui.panels.messages.step_labels import margin_width
 from tui.panels.messages.step_rows import BLANK, condensed, fitted, most_detailed, spread
@@ -23,7 +23,7 @@ _REQUEST_ROWS_MIN: Final = 3
 _GAP_MAX: Final = 3
 _NAMES_FROM: Final = 13
 """Width of the gutter from which a stage's name has room beside its time, if the name is shorter."""
-_ROWS: Final = IdentityCache[tuple[Step, ...]](8)
+_ROWS: Final = IdentityCache[tuple[DiagramRow, ...]](8)
 
 
 def rows_needed(story: PicturedStory, layout: ColumnLayout) -> int:
@@ -36,14 +36,14 @@ def rows_needed(story: PicturedStory, layout: ColumnLayout) -> int:
     return max(ROWS_MIN, len(shortest))
 
 
-def _is_request(step: Step) -> bool:
+def _is_request(step: DiagramRow) -> bool:
     return step.meaning is not None and step.meaning.kind == "request"
 
 
-def story_rows(story: PicturedStory, layout: ColumnLayout, rows: int) -> tuple[Step, ...]:
+def story_rows(story: PicturedStory, layout: ColumnLayout, rows: int) -> tuple[DiagramRow, ...]:
     """Return the most detailed form of a story for a number of rows, with its blank rows."""
 
-    def arrange() -> tuple[Step, ...]:
+    def arrange() -> tuple[DiagramRow, ...]:
         if story.sections:
             return _section_rows(layout, story.sections, rows)
         return spread(fitted(layout, story.steps, rows), rows)
@@ -51,7 +51,9 @@ def story_rows(story: PicturedStory, layout: ColumnLayout, rows: int) -> tuple[S
     return _ROWS.get(story.sections or story.steps, (layout[:3], rows), arrange)
 
 
-def _section_rows(layout: ColumnLayout, sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
+def _section_rows(
+    layout: ColumnLayout, sections: Sequence[Section], rows: int
+) -> tuple[DiagramRow, ...]:
     """Return at most `rows` rows. The place of a stage depends only on their number."""
     if len(sections) > 1 and any(section.details for section in sections):
         return _walk_rows(layout, [section for section in sections if section.steps], rows)
@@ -73,7 +75,9 @@ def _section_rows(layout: ColumnLayout, sections: Sequence[Section], rows: int) 
     return tuple(drawn)
 
 
-def _walk_rows(layout: ColumnLayout, sections: Sequence[Section], rows: int) -> tuple[Step, ...]:
+def _walk_rows(
+    layout: ColumnLayout, sections: Sequence[Section], rows: int
+) -> tuple[DiagramRow, ...]:
     """Return the whole last stage, below the examples of as many earlier stages as fit."""
     *earlier, current = sections
     steps = most_detailed(layout, current.details, current.steps, rows)
@@ -85,7 +89,7 @@ def _walk_rows(layout: ColumnLayout, sections: Sequence[Section], rows: int) -> 
             break
         parts.insert(0, (section, example))
         free -= len(example)
-    drawn: list[Step] = []
+    drawn: list[DiagramRow] = []
     for index, (section, part) in enumerate(parts):
         has_gap = len(parts) - index <= free
         drawn += [BLANK, *part] if has_gap else part
@@ -115,7 +119,7 @@ def _divide_rows(sections: Sequence[Section], rows: int) -> tuple[int, list[int]
 
 
 def _add_margin(
-    layout: ColumnLayout, rows: list[Step], start: int, section: Section, *, has_gaps: bool
+    layout: ColumnLayout, rows: list[DiagramRow], start: int, section: Section, *, has_gaps: bool
 ) -> None:
     """Give a stage's first row its time. The stage's name follows the time. In a narrow gutter, the
     name takes the row above, if the picture has gaps between its stages.
@@ -129,7 +133,7 @@ def _add_margin(
     elif layout.gutter.width >= _NAMES_FROM and is_short:
         margin = (both, *margin)
     elif has_gaps and rows[start - 1] is BLANK and len(section.title) <= margin_width(layout):
-        rows[start - 1] = Step(margin=(section.title,))
+        rows[start - 1] = DiagramRow(margin=(section.title,))
     rows[start] = rows[start]._replace(margin=margin)
 
 

@@ -16,7 +16,7 @@ from tui.explain.followed import followed_copies, highlighted_key
 from tui.explain.pictured_story import PicturedStory
 from tui.explain.stage_pictures import stage_picture
 from tui.explain.stage_pictures.model import StagePicture
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 from tui.panels.cards.column_cards import card_labels, paint_cards
 from tui.panels.cards.columns import ColumnLayout, involved_nodes, lay_out_columns
 from tui.panels.cards.figures import paint_changes
@@ -109,15 +109,15 @@ def paint_stage_picture(
 
 def timed_rows(
     layout: ColumnLayout, picture: StagePicture, began: int, rows: int
-) -> tuple[Step, ...]:
+) -> tuple[DiagramRow, ...]:
     """Return as much of a picture as fits into `rows`, with the times since `began`."""
     steps = most_detailed(layout, picture.steps, picture.brief_steps, rows)
     return fitted(layout, _with_times(steps, began), rows)
 
 
-def _with_times(steps: Sequence[Step], began: int) -> tuple[Step, ...]:
+def _with_times(steps: Sequence[DiagramRow], began: int) -> tuple[DiagramRow, ...]:
     """Return the rows with their times since `began`, wherever the time has advanced."""
-    rows: list[Step] = []
+    rows: list[DiagramRow] = []
     latest_at, latest = 0, ""
     for step in steps:
         # The followed key's rows come first, so a later row can be about an earlier time.
@@ -127,7 +127,7 @@ def _with_times(steps: Sequence[Step], began: int) -> tuple[Step, ...]:
     return tuple(rows)
 
 
-def _participants(nodes: PicturedNodes, steps: Sequence[Step]) -> PicturedNodes:
+def _participants(nodes: PicturedNodes, steps: Sequence[DiagramRow]) -> PicturedNodes:
     """Return the nodes at the ends of the steps' arrows, or all nodes if other steps need them."""
     ends = {name for step in steps for link in step.links for name in (link.source, link.target)}
     states = {name: state for name, state in nodes.states.items() if name in ends}

@@ -41,7 +41,7 @@ from tui.explain.pictured_story import PicturedStory, freed_disk_story, pictured
 from tui.explain.stage_pictures import join_or_drain_picture, stage_picture
 from tui.explain.stage_pictures.hints import follows_mergeable_value
 from tui.explain.stage_pictures.model import StagePicture
-from tui.explain.write_steps import Link, Step, shorter_forms
+from tui.explain.write_steps import DiagramRow, Link, shorter_forms
 from tui.panels.cards.pictured_nodes import present_nodes
 from tui.panels.cards.values import stored_value
 from tui.scene import Scene
@@ -74,7 +74,7 @@ class Mark(NamedTuple):
     """The node on whose lifeline or in whose column the mark is."""
 
 
-def marks_of(steps: Sequence[Step]) -> Iterator[Mark]:
+def marks_of(steps: Sequence[DiagramRow]) -> Iterator[Mark]:
     for step in steps:
         if step.links or step.note:
             yield Mark(step.meaning, step.labels or step.note, step.links)

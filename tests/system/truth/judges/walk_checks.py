@@ -25,7 +25,7 @@ from tui.explain.caption.moment import Caption
 from tui.explain.followed import followed_copies
 from tui.explain.meaning import Meaning
 from tui.explain.pictured_story import pictured_story
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 from tui.panels.cards.columns import lay_out_columns
 from tui.panels.messages.story_rows import story_rows
 from tui.scene import Scene
@@ -36,11 +36,11 @@ REPAIRS = ("followed hint", "followed copy", "followed repair")
 class Stop(NamedTuple):
     """What the Overview draws."""
 
-    rows: tuple[Step, ...]
+    rows: tuple[DiagramRow, ...]
     caption: Caption
     cards: dict[str, NodeCopy]
 
-    def arrows(self, *kinds: str) -> list[Step]:
+    def arrows(self, *kinds: str) -> list[DiagramRow]:
         return [row for row in self.rows if row.links and row.meaning.kind in kinds]
 
     @property

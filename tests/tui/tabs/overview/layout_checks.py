@@ -14,7 +14,7 @@ from cluster.util.memo import IdentityCache
 from cluster.util.text_width import text_width, to_cells
 from tui.draw.frame import Frame
 from tui.explain.chapter_story import Section
-from tui.explain.write_steps import Step
+from tui.explain.write_steps import DiagramRow
 from tui.panels.cards.columns import ColumnLayout
 from tui.panels.messages.lifelines import paint_steps
 from tui.panels.stages import stage_picture as stage_panel
@@ -39,7 +39,7 @@ class Drawing:
     def __init__(self, paint: Callable[[], object]) -> None:
         self.covered: list[str] = []
         self.labels: list[Label] = []
-        self.steps: Sequence[Step] = ()
+        self.steps: Sequence[DiagramRow] = ()
         self.layout: ColumnLayout | None = None
         self.frame = Frame(0, 0)
         self.top = 0
@@ -113,7 +113,7 @@ def untimed_stages(drawing: Drawing, sections: Sequence[Section]) -> Iterator[st
         yield f"the margin has {drawn} instead of {expected}"
 
 
-def _belongs_to(drawing: Drawing, label: Label, step: Step) -> bool:
+def _belongs_to(drawing: Drawing, label: Label, step: DiagramRow) -> bool:
     assert drawing.layout is not None
     if _is_one_of(label, step.note):
         return True
@@ -140,7 +140,7 @@ def _is_one_of(label: Label, variants: Sequence[str]) -> bool:
     return label.text.endswith("…") and any(each.startswith(label.text[:-1]) for each in variants)
 
 
-def _is_on_arrow(drawing: Drawing, label: Label, step: Step) -> bool:
+def _is_on_arrow(drawing: Drawing, label: Label, step: DiagramRow) -> bool:
     """Return whether a label lies between the ends of an arrow, or on the lifeline where it starts."""
     assert drawing.layout is not None
     ends = [drawing.lifeline(name) for link in step.links for name in link[:2] if name != CLIENT]
@@ -157,7 +157,7 @@ def _is_on_arrow(drawing: Drawing, label: Label, step: Step) -> bool:
     return min(lifelines) < label.cells.start and label.cells.stop <= max(lifelines)
 
 
-def uncounted_copies(drawing: Drawing, steps: Sequence[Step]) -> Iterator[str]:
+def uncounted_copies(drawing: Drawing, steps: Sequence[DiagramRow]) -> Iterator[str]:
     """Describe a write among `steps` whose quorum counted more copies than the drawing shows."""
     meanings = [step.remark.meaning for step in steps if step.remark and step.remark.meaning]
     counts = [each.count for each in meanings if each.kind in ("quorum", "sloppy quorum")]
@@ -177,5 +177,5 @@ def uncounted_copies(drawing: Drawing, steps: Sequence[Step]) -> Iterator[str]:
         yield f"{shown} of {sum(counts)} counted copies are drawn"
 
 
-def _texts_of(step: Step) -> tuple[str, ...]:
+def _texts_of(step: DiagramRow) -> tuple[str, ...]:
     return (*step.labels, *(step.remark.labels if step.remark else ()))
