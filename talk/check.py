@@ -179,7 +179,7 @@ async def check_deck(
     return DeckReport(
         deck=deck,
         slides=tuple(reports),
-        backend=kind if backend.makes else "a recording",
+        backend=kind if backend.runs_clusters else "a recording",
         beam_recorded=recorded,
         requires_pictures=requires_pictures,
     )

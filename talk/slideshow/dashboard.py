@@ -222,8 +222,8 @@ class PythonDashboard(SlideDashboard):
         return replace(
             scene,
             simulated_nodes=backend.simulated,
-            is_recorded=not backend.makes,
-            live=scene.live and backend.makes,
+            is_recorded=not backend.runs_clusters,
+            live=scene.live and backend.runs_clusters,
             motion=scene.motion and not is_waiting,
         )
 

@@ -163,7 +163,7 @@ def _create_beam_controller(
     deck: Deck, backend: TalkBackend, load_adapter: BeamAdapterLoader | None, *, unattended: bool
 ) -> BeamSlideController:
     # A check in virtual time can't use real BEAM nodes, which need wall-clock time.
-    live = backend.makes and not (unattended and backend.simulated)
+    live = backend.runs_clusters and not (unattended and backend.simulated)
     return BeamSlideController(
         deck,
         load_adapter=load_adapter if live else None,
@@ -192,7 +192,7 @@ class RunningTalk:
         self.deck = deck
         self.backend = backend
         self.director = DeckRunner(deck, unattended=unattended)
-        self.director.every = not backend.makes
+        self.director.every = not backend.runs_clusters
         self.past_slide: PastSlide | None = None
         self.view = ClusterView()
         self.slide_claims: ClaimEvaluator | None = None
@@ -303,7 +303,9 @@ class RunningTalk:
         slide = self.director.slide
         reasons: list[str] = []
         if has_python_cluster(self.deck, slide):
-            reasons.append("" if self.backend.makes else "The Python model plays a rehearsal.")
+            reasons.append(
+                "" if self.backend.runs_clusters else "The Python model plays a rehearsal."
+            )
         if uses_beam_nodes(slide):
             reasons.append(self.beam.cluster_of(slide.number - 1).replay_reason)
         if not any(reasons):
@@ -364,7 +366,7 @@ class RunningTalk:
         director = self.director
         if self.beam.has_replaced_nodes and not director.preparing:
             return REPLACED
-        is_replaced = director.has_replaced_cluster and self.backend.makes
+        is_replaced = director.has_replaced_cluster and self.backend.runs_clusters
         return REPLACED if is_replaced and has_python_cluster(self.deck, director.slide) else ""
 
     # --- key presses -----------------------------------------------------------------------------
@@ -390,12 +392,12 @@ class RunningTalk:
         if director.need is not None and not 1 <= node_number <= director.need.nodes:
             director.notice = f"this cluster has no node {node}; D opens the dashboard"
             return True
-        if node != target and self.backend.makes:
+        if node != target and self.backend.runs_clusters:
             director.set_target_node(node)
             if self.slide_claims is not None:
                 self.slide_claims.replace_node_names({target: node, node: target})
         self.step_forward()
-        if node != target and not self.backend.makes:
+        if node != target and not self.backend.runs_clusters:
             director.notice = f"the recording always uses {target}"
         return True
 
@@ -427,7 +429,7 @@ class RunningTalk:
         slide. If switching isn't possible, set the director's notice and return False. A live slide
         with only BEAM nodes restarts, because the recording has none of its steps.
         """
-        if self.backend.makes:
+        if self.backend.runs_clusters:
             if self.has_only_beam_nodes:
                 self.restart_slide()
                 return True
@@ -604,7 +606,7 @@ class RunningTalk:
         during actions, so it can't tell.
         """
         backend, before = self.backend, self._ticked_at
-        is_real = backend.makes and not backend.simulated and not self.director.alone
+        is_real = backend.runs_clusters and not backend.simulated and not self.director.alone
         self._ticked_at = backend.now if is_real else 0
         suspended_us = self._ticked_at - before
         if before and suspended_us >= SUSPENSION_MIN_US:
@@ -669,7 +671,7 @@ class RunningTalk:
             self.on_facts(facts)
 
     def _notify_listeners(self, facts: Sequence[Fact], now: int) -> None:
-        for listener in self.listeners if self.backend.makes else ():
+        for listener in self.listeners if self.backend.runs_clusters else ():
             listener.folded(facts, now)
 
     def _report_slowdown(self) -> None:
@@ -679,7 +681,7 @@ class RunningTalk:
             self._emit_timeline_marker(f"stretch {stretch:.2f}")
 
     def _emit_timeline_marker(self, label: str) -> None:
-        for listener in self.listeners if self.backend.makes else ():
+        for listener in self.listeners if self.backend.runs_clusters else ():
             listener.marked(label, self.backend.now)
 
     def _time_and_state(self) -> TimeAndState:
@@ -724,7 +726,7 @@ class RunningTalk:
                         self._emit_timeline_marker(f"cue {alias}")
                 case SwitchToRecording(reason=reason):
                     self.fallback = reason
-                    can_switch = self.recording is not None and self.backend.makes
+                    can_switch = self.recording is not None and self.backend.runs_clusters
                     if can_switch and self.try_toggle_replay():
                         return  # The remaining commands are reissued on the recording.
 
@@ -738,7 +740,7 @@ class RunningTalk:
             if self._pending_prepare is not command:
                 return
             backend = self.backend
-            if backend.makes:
+            if backend.runs_clusters:
                 await self._wait_for_actions()
             self.progress_messages = []
             error_text = ""
@@ -921,7 +923,9 @@ class RunningTalk:
             ),
             label=data_source_label(director.live, self.backend.label(), recorded=beam_recorded),
             recorded=shows_recording(
-                director.live, cluster_recorded=not self.backend.makes, beam_recorded=beam_recorded
+                director.live,
+                cluster_recorded=not self.backend.runs_clusters,
+                beam_recorded=beam_recorded,
             ),
             recording_warning=self.recording_warning,
             beam_status=beam.footer_note,

@@ -163,7 +163,7 @@ async def test_replay_advances_with_the_wall_clock(made: tuple[Path, DeckReport]
     for poll in range(1, 4):
         backend.take()
         assert backend.now <= began + poll * SECOND // 10
-    assert (backend.makes, backend.simulated) == (False, True)
+    assert (backend.runs_clusters, backend.simulated) == (False, True)
     await backend.stop()
 
 

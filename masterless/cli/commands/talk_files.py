@@ -288,7 +288,7 @@ def show_recording_gaps(performance: RunningTalk) -> str:
     """Display and return a notice if a live talk's fallback recording lacks a demonstration."""
     from talk.slideshow.backends.recording_gaps import gap_notice
 
-    notice = gap_notice(performance.deck) if performance.backend.makes else ""
+    notice = gap_notice(performance.deck) if performance.backend.runs_clusters else ""
     if notice:
         performance.show_notice(notice)
     return notice

@@ -52,7 +52,7 @@ class ActionResult(Struct, frozen=True):
 
 
 class TalkBackend(Protocol):
-    makes: bool
+    runs_clusters: bool
     """Whether the backend runs clusters, as opposed to replaying a recording."""
     missing: frozenset[int]
     """Numbers of the slides that the recording lacks, because they were added later."""

@@ -84,7 +84,7 @@ class LiveBackend:
 
     simulated = False
     profile: ProfileName = "demo"
-    makes = True
+    runs_clusters = True
     missing: frozenset[int] = frozenset()
     stands: str | None = None
 

@@ -206,7 +206,7 @@ class RecordedBackend:
     Otherwise, playback advances only when `pass_time` is called.
     """
 
-    makes = False
+    runs_clusters = False
 
     def __init__(
         self,

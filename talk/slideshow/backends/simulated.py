@@ -67,7 +67,7 @@ class SimulatedBackend:
 
     simulated = True
     profile: ProfileName | None = None
-    makes = True
+    runs_clusters = True
     missing: frozenset[int] = frozenset()
     stands: str | None = None
 
@@ -372,7 +372,7 @@ class RealTimeSimBackend:
     """
 
     simulated = True
-    makes = True
+    runs_clusters = True
     missing: frozenset[int] = frozenset()
     stands: str | None = None
     is_replaying_action = False

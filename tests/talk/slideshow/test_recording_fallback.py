@@ -71,7 +71,7 @@ async def test_recording_resumes_at_the_current_position(path: Path) -> None:
     performance = await on(path, SimulatedBackend(7))
     step = performance.director.step
     assert performance.try_toggle_replay()
-    assert (performance.backend.makes, performance.backend.simulated) == (False, True)
+    assert (performance.backend.runs_clusters, performance.backend.simulated) == (False, True)
     assert performance.director.slide.number == 2
     assert performance.director.step == step
     assert performance.director.runs[0].state == "waiting"
@@ -95,7 +95,7 @@ async def test_late_wait_without_a_fallback_switches_only_on_request(path: Path)
     performance = await on(path, Lame(1))
     await play(performance, 6 * SECOND)
     assert performance.director.runs[0].state == "late", "this wait does not name the recording"
-    assert performance.backend.makes
+    assert performance.backend.runs_clusters
     for _ in range(2):
         performance.step_forward()
     performance.restart_slide()
@@ -107,7 +107,7 @@ async def test_late_wait_without_a_fallback_switches_only_on_request(path: Path)
     performance.tick()
     assert performance.try_toggle_replay()
     assert performance.try_toggle_replay(), "and back again"
-    assert performance.backend.makes
+    assert performance.backend.runs_clusters
     assert performance.director.preparing
     await performance.stop()
 
@@ -125,8 +125,8 @@ async def test_wait_with_a_fallback_switches_to_the_recording(path: Path) -> Non
     await performance.wait_until_idle()
     performance.tick()
     await play(performance, 5 * SECOND + 100 * MS)
-    assert not performance.backend.makes
-    assert (performance.backend.makes, performance.backend.simulated) == (False, True)
+    assert not performance.backend.runs_clusters
+    assert (performance.backend.runs_clusters, performance.backend.simulated) == (False, True)
     assert performance.director.runs[0].state in ("waiting", "holding")
     await play(performance, 8 * SECOND)
     assert performance.director.runs[0].state == "holding"
@@ -140,7 +140,7 @@ async def test_switching_back_to_the_cluster_restarts_the_slide(path: Path) -> N
     performance.try_toggle_replay()
     await performance.wait_until_idle()
     performance.tick()
-    assert (performance.backend.makes, performance.backend.simulated) == (True, True)
+    assert (performance.backend.runs_clusters, performance.backend.simulated) == (True, True)
     assert performance.director.step == 0
     assert performance.director.runs[0].state == "pending"
     assert len(performance.view.nodes) == 3
@@ -157,7 +157,7 @@ async def test_failed_cluster_start_falls_back_to_the_recording(path: Path) -> N
     performance.recording = open_recording(path, DECK, real_time=False)
     performance.go_to_slide(1)
     await performance.wait_until_idle()
-    assert not performance.backend.makes
+    assert not performance.backend.runs_clusters
     performance.tick()
     assert len(performance.view.nodes) == 3
     await performance.stop()
