@@ -786,7 +786,7 @@ class SlideshowApp(FullScreenApp):
             traces = replace(traces, playing=None)  # A probe would delay the first write.
         elif self._traces.playing is None:
             traces = replace(traces, playing_since=now)  # The first trace starts at its first row.
-        elif self.performance.backend.stands is not None and not director.frozen:
+        elif self.performance.backend.awaited_action is not None and not director.frozen:
             waited_us = int((self._traces_refreshed_s - before_s) * SECOND)
             traces = replace(traces, playing_since=traces.playing_since - waited_us)
         self._traces = traces

@@ -218,7 +218,7 @@ class PythonDashboard(SlideDashboard):
     def scene(self, now: int) -> Scene:
         scene, backend = super().scene(now), self._talk.backend
         # A recording's clock stops between steps, which would leave an animation half played.
-        is_waiting = backend.stands is not None and not scene.frozen
+        is_waiting = backend.awaited_action is not None and not scene.frozen
         return replace(
             scene,
             simulated_nodes=backend.simulated,

@@ -490,7 +490,7 @@ class RunningTalk:
         """Bring the recording to a cue's current step, including the effects that it waited for."""
 
         def skip_until(predicate: Predicate | None) -> None:
-            while recorded.stands is None:
+            while recorded.awaited_action is None:
                 if predicate and claims.is_condition_met(predicate, self.view, recorded.now):
                     return
                 recorded.skip_time(SKIP_STEP_US)
@@ -686,7 +686,7 @@ class RunningTalk:
 
     def _time_and_state(self) -> TimeAndState:
         backend = self.backend
-        return TimeAndState(backend.now, self._is_met, backend.stretch, backend.stands)
+        return TimeAndState(backend.now, self._is_met, backend.stretch, backend.awaited_action)
 
     def _is_met(self, predicate: Predicate) -> bool | None:
         if self.slide_claims is None or self.director.preparing:

@@ -47,7 +47,7 @@ class StepSeeker:
             return not self._beam.cluster.live
         if isinstance(run.step, Act):
             return run.step.verb != "play"  # An experiment already runs as fast as it can.
-        return backend.stands is None
+        return backend.awaited_action is None
 
     def is_seeking(self, backend: TalkBackend) -> bool:
         return self._director.was_key_early and self.can_seek(backend)

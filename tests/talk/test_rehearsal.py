@@ -215,7 +215,7 @@ async def test_sleep_that_starts_later_than_rehearsed_still_reaches_the_next_act
         talk_run.tick()
     (run,) = talk_run.director.runs
     assert run.state == "done", run.step
-    assert backend.stands == ""
+    assert backend.awaited_action == ""
     await talk_run.stop()
 
 

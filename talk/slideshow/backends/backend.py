@@ -79,7 +79,7 @@ class TalkBackend(Protocol):
         ...
 
     @property
-    def stands(self) -> AwaitedActionText | None:
+    def awaited_action(self) -> AwaitedActionText | None:
         """The action that a paused recording is waiting for, such as "kill n4".
 
         Playback resumes when the slide's script requests that action. The value is an empty string

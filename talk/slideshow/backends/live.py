@@ -86,7 +86,7 @@ class LiveBackend:
     profile: ProfileName = "demo"
     runs_clusters = True
     missing: frozenset[int] = frozenset()
-    stands: str | None = None
+    awaited_action: str | None = None
 
     def __init__(
         self,

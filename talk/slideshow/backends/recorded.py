@@ -304,7 +304,7 @@ class RecordedBackend:
         return max(self._t, limit)
 
     @property
-    def stands(self) -> AwaitedActionText | None:
+    def awaited_action(self) -> AwaitedActionText | None:
         if self._t < self._next_pause_time_us():
             return None
         recorded = self._next_action()
@@ -312,7 +312,7 @@ class RecordedBackend:
 
     @property
     def is_replaying_action(self) -> bool:
-        return self._current_action is not None and self.stands is None
+        return self._current_action is not None and self.awaited_action is None
 
     def skip_time(self, duration_us: int) -> None:
         self._t = min(self._t + duration_us, self._next_pause_time_us())

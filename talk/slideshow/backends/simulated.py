@@ -69,7 +69,7 @@ class SimulatedBackend:
     profile: ProfileName | None = None
     runs_clusters = True
     missing: frozenset[int] = frozenset()
-    stands: str | None = None
+    awaited_action: str | None = None
 
     def __init__(self, seed: int, workers: ExperimentWorkers | None = None) -> None:
         self.seed = seed
@@ -374,7 +374,7 @@ class RealTimeSimBackend:
     simulated = True
     runs_clusters = True
     missing: frozenset[int] = frozenset()
-    stands: str | None = None
+    awaited_action: str | None = None
     is_replaying_action = False
 
     def __init__(self, backend: SimulatedBackend) -> None:

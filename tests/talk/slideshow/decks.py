@@ -54,7 +54,7 @@ class Board:
         self.true: set[str] = set()
         self.orders: list[SlideshowCommand] = []
         self.stretch = 1.0
-        self.stands: str | None = None
+        self.awaited_action: str | None = None
 
     @property
     def moment(self) -> TimeAndState:
@@ -63,7 +63,7 @@ class Board:
             self.now,
             lambda predicate: predicate.measure in self.true,
             self.stretch,
-            self.stands,
+            self.awaited_action,
         )
 
     def take(self, orders: Sequence[SlideshowCommand]) -> None:

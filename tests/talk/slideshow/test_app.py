@@ -83,7 +83,7 @@ async def test_traced_write_plays_while_the_recording_is_paused() -> None:
         app.slide_scene()  # In the first frame, the choice of a trace depends on the time of day.
         await backend.pass_time(60 * SECOND)
         performance.tick()
-        assert backend.stands == "split n1,n2"
+        assert backend.awaited_action == "split n1,n2"
         trace, rows_before = playing_trace_and_rows_played(app.slide_scene().scene)
         assert trace is not None
         assert operation_kind(trace) == "put"

@@ -88,7 +88,7 @@ def test_cues_that_only_react_do_not_block_the_next_cue() -> None:
 
 def test_recording_in_which_the_speaker_overtook_a_wait_still_plays() -> None:
     board = on(slide(1, cue(SUSPECT), cue(KILL, on=KEY), need=FIVE))
-    board.stands = "kill n4"
+    board.awaited_action = "kill n4"
     board.space()
     assert board.acts == ["kill n4"]
 
@@ -387,16 +387,16 @@ def test_blocked_recording_skips_only_the_sleep_before_its_action() -> None:
     other = cue(Sleep(9 * SECOND), Act("heal"), on=CueTrigger("after"))
     board = on(slide(1, cue(*steps), other))
 
-    board.stands = "kill n2"
+    board.awaited_action = "kill n2"
     board.passes(3 * SECOND)
     assert board.states == ["waiting", "waiting"], "the recording is blocked on another action"
-    board.stands = "kill n4"
+    board.awaited_action = "kill n4"
     board.passes()
     assert board.states == ["running", "waiting"]
     assert board.acts == ["kill n4"]
     board.did()
     assert board.states == ["waiting", "waiting"], "the sleep before the next action continues"
-    board.stands = ""
+    board.awaited_action = ""
     board.passes()
     assert board.states == ["running", "running"], "nothing more was recorded"
     assert board.acts == ["kill n4", "start n4", "heal"]
