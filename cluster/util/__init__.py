@@ -1,1 +1,1 @@
-"""Helpers that know nothing about a cluster: input limits, files, text widths, quoting and caches."""
+"""Helpers that know nothing about a cluster: input limits, files, the formatting of text, and caches."""

@@ -1,1 +1,1 @@
-"""The immutable `ClusterView`, and the formatting and time series that are derived from it."""
+"""The immutable `ClusterView`, and the labels and time series that are derived from it."""
