@@ -19,6 +19,7 @@ from tests.bench.drills.rounds import create_cluster
 from tests.bench.routes.bastion import HOME, Laptop, Sshd, codes, laptop_processes
 from tests.bench.routes.systems import RedisMasters
 from tests.bench.routes.watching import watching
+from tests.support.terminal_screen import Screen
 
 REDIS = "redis://n1:6379"
 """A Redis URL whose host name resolves only on the SSH bastion host."""
@@ -118,15 +119,15 @@ def test_forwards_of_the_configuration_are_not_opened(laptop: Laptop, sshd: Sshd
 @pytest.mark.parametrize("key", [b"q", b"\x03"], ids=["q", "ctrl-c"])
 def test_host_key_prompt_precedes_the_dashboard(laptop: Laptop, key: bytes) -> None:
     known_hosts = HOME / ".ssh/known_hosts"
-    trusted, screen = known_hosts.read_text(), bytearray()
+    trusted, screen = known_hosts.read_text(), Screen()
     known_hosts.write_text("")
     terminal, device = pty.openpty()
 
-    def shows(text: bytes) -> bool:
+    def shows(text: str) -> bool:
         with suppress(OSError):
             while select.select([terminal], [], [], 0)[0]:
-                screen.extend(os.read(terminal, 2**16))
-        return text in screen
+                screen.write(os.read(terminal, 2**16))
+        return text in screen.text()
 
     words = (
         sys.executable,
@@ -140,13 +141,13 @@ def test_host_key_prompt_precedes_the_dashboard(laptop: Laptop, key: bytes) -> N
     environment = laptop.environment | {"TERM": "xterm-256color"}
     with subprocess.Popen(command, stdin=device, stdout=device, stderr=device, env=environment) as process:  # fmt: skip
         try:
-            until(lambda: shows(b"continue connecting"), "the prompt", 60)
-            assert b"\x1b[?1049h" not in screen
+            until(lambda: shows("continue connecting"), "the prompt", 60)
+            assert not screen.is_alternate
             if key == b"q":
                 os.write(terminal, b"yes\n")
-                until(lambda: shows(b"3 nodes"), "the dashboard", 60)
+                until(lambda: shows("3 nodes"), "the dashboard", 60)
             os.write(terminal, key)
-            until(lambda: shows(b"") and process.poll() is not None, "the exit", 30)
+            until(lambda: shows("") and process.poll() is not None, "the exit", 30)
             assert process.returncode in ((0,) if key == b"q" else (130, -signal.SIGINT))
             assert not [words for words in laptop_processes("ssh") if words[0].endswith("ssh")]
         finally:

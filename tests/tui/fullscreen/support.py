@@ -17,8 +17,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.terminal_screen import ENTER_SCREEN, Screen
+
 ROOT = Path(__file__).parents[3]
-ENTER_SCREEN, LEAVE_SCREEN = "\x1b[?1049h", "\x1b[?1049l"
 CTRL_Z = b"\x1a"
 ROWS, COLUMNS = 30, 100
 TIMEOUT_S = 50.0
@@ -31,7 +32,9 @@ class Terminal:
         controller, device = os.openpty()
         termios.tcsetwinsize(device, (ROWS, COLUMNS))
         self.controller = os.fdopen(controller, "r+b", buffering=0)
-        self.unread = ""
+        self._screen = Screen()
+        self._passed = ""
+        """The output that has been drawn since `see` last returned."""
         self.process = subprocess.Popen(
             (sys.executable, "-S", "-c", LOG_IN, *command) if job_control else command,
             stdin=device,
@@ -49,24 +52,41 @@ class Terminal:
     def read_until(self, condition: Callable[[], object]) -> None:
         deadline = time.monotonic() + TIMEOUT_S
         while not condition():
-            assert time.monotonic() < deadline, self.unread[-2_000:]
+            assert time.monotonic() < deadline, self._screen.text() + self._screen.pending[-2_000:]
             try:
                 if select.select([self.controller], [], [], 0.02)[0]:
-                    self.unread += self.controller.read(65_536).decode(errors="replace")
+                    self._screen.receive(self.controller.read(65_536))
             except (OSError, ValueError):  # One side of the terminal is closed.
                 time.sleep(0.02)
 
+    def has_shown(self, text: str) -> bool:
+        """Draw the output that has been read, until a text appears. Return whether it did.
+
+        On the alternate screen, the text must be visible. Otherwise, as for a shell's message or an
+        escape sequence, it must have been written since `see` last returned.
+        """
+        screen = self._screen
+        if screen.is_alternate and text in screen.text():
+            return True
+        for piece in screen.draw():
+            self._passed += piece
+            if text in self._passed[-len(piece) - len(text) :]:
+                return True
+            if screen.is_alternate and text in screen.cursor_row():
+                return True
+        return False
+
     def see(self, text: str) -> str:
         """Wait for a text, and return the output since the previous text."""
-        self.read_until(lambda: text in self.unread)
-        before, _, self.unread = self.unread.partition(text)
-        return before
+        self.read_until(lambda: self.has_shown(text))
+        passed, self._passed = self._passed, ""
+        return passed
 
     def see_whole_screen(self) -> None:
         """Wait until the program enters the alternate screen and writes every cell."""
 
         def count_whole_rows() -> int:
-            plain = re.sub(r"\x1b\[[\d;]*m", "", self.unread)
+            plain = re.sub(r"\x1b\[[\d;]*m", "", self._screen.pending)
             return sum(len(run) >= COLUMNS for run in re.split(r"\x1b\[[\d;]*H|\n", plain))
 
         self.see(ENTER_SCREEN)

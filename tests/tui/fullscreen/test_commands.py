@@ -14,7 +14,8 @@ import pytest
 
 from masterless import LocalCluster
 from tests.masterless.mix.projects import write_project
-from tests.tui.fullscreen.support import CTRL_Z, LEAVE_SCREEN, Terminal, open_terminal
+from tests.support.terminal_screen import LEAVE_SCREEN
+from tests.tui.fullscreen.support import CTRL_Z, Terminal, open_terminal
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 MASTERLESS = (sys.executable, "masterless/__main__.py")

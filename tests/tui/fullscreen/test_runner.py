@@ -12,16 +12,9 @@ from collections.abc import Iterator
 import pytest
 
 from masterless import PACKAGES
+from tests.support.terminal_screen import ENTER_SCREEN, LEAVE_SCREEN
 from tests.tui.fullscreen.program import CLEANED_UP
-from tests.tui.fullscreen.support import (
-    CTRL_Z,
-    ENTER_SCREEN,
-    LEAVE_SCREEN,
-    ROOT,
-    Terminal,
-    open_shell,
-    open_terminal,
-)
+from tests.tui.fullscreen.support import CTRL_Z, ROOT, Terminal, open_shell, open_terminal
 
 pytestmark = pytest.mark.real
 PROGRAM = (sys.executable, "-m", "tests.tui.fullscreen.program")

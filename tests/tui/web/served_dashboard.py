@@ -7,13 +7,14 @@ import os
 import re
 import sys
 from asyncio.subprocess import DEVNULL, PIPE
-from codecs import getincrementaldecoder
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from aiohttp import ClientSession, ClientWebSocketResponse, WSMsgType
+
+from tests.support.terminal_screen import Screen
 
 ROOT: Final = Path(__file__).resolve().parents[3]
 ENDS_WITHIN_S: Final = 20.0
@@ -69,20 +70,12 @@ async def served(*words: str) -> AsyncGenerator[Pages]:
             await process.wait()
 
 
-WRITTEN: Final = re.compile(r"\x1b\[(\d+)(?:;(\d+))?H|\x1b\[[\d;?<=>]*[A-Za-z]|\x1b[^\[]|([^\x1b])")
-"""Matches a cursor move, another escape sequence or a character."""
-
-
 class Viewer:
     """A WebSocket client that rebuilds the screen from incremental updates."""
 
     def __init__(self, socket: ClientWebSocketResponse) -> None:
         self.socket = socket
-        self._cells: dict[tuple[int, int], str] = {}
-        self._decoder = getincrementaldecoder("utf-8")()
-        self._rest = ""
-        """An incomplete escape sequence."""
-        self._at = (1, 1)
+        self._screen = Screen()
 
     async def press(self, keys: str) -> None:
         """Send key presses to the dashboard."""
@@ -104,29 +97,14 @@ class Viewer:
                 assert await self.read(), f"the stream ended with this screen:\n{self.screen()}"
 
     def screen(self) -> str:
-        rows = range(1, SIZE[1] + 1)
-        columns = range(1, SIZE[0] + 1)
-        return "\n".join("".join(self._cells.get((y, x), " ") for x in columns) for y in rows)
+        return self._screen.text()
 
     async def read(self) -> bool:
         """Read one message, and return False if the connection has closed."""
         message = await self.socket.receive()
         if message.type is WSMsgType.BINARY:
-            self._write(self._rest + self._decoder.decode(message.data))
+            self._screen.write(message.data)
         return message.type in (WSMsgType.BINARY, WSMsgType.TEXT)
-
-    def _write(self, text: str) -> None:
-        unfinished = re.search(r"\x1b(\[[\d;?<=>]*)?$", text)
-        end = unfinished.start() if unfinished else len(text)
-        self._rest = text[end:]
-        for found in WRITTEN.finditer(text[:end]):
-            row, column, cell = found.groups()
-            y, x = self._at
-            if row:
-                self._at = int(row), int(column or 1)
-            elif cell:
-                self._cells[y, x] = cell
-                self._at = y, x + 1
 
 
 @asynccontextmanager
