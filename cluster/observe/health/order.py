@@ -3,6 +3,11 @@
 `ORDER` is the order of the alarms, the worst first, and also the order in which the verdict reads.
 A subcode that isn't listed has the rank of its code. The alarms of an adapter that have the same rank
 keep the order of its checks. Scripts depend on the codes and subcodes.
+
+To rank a new finding, choose the first group that describes it. Within the group, put its name above
+the findings that an operator should fix later. "Lost data" includes data that is about to be lost,
+"Outages" means that clients' requests fail, and "Risks" means that requests work, but a further
+failure would stop them or lose data.
 """
 
 from __future__ import annotations

@@ -68,8 +68,9 @@ class Finding(Struct, frozen=True, array_like=True):
     """Stable identifier of the kind of finding."""
     impact: str = field(name="what")
     """The effect on clients, such as "Slots 0-5460 have one copy left"."""
+    # In the oldest recordings, the cause can also include the next step.
     cause: str = field(name="why", default="")
-    """The reason for the impact. In the oldest recordings, the text can also include the next step."""
+    """The reason for the impact."""
     nodes: tuple[NodeId, ...] = ()
     """The nodes involved."""
     since: int = 0
