@@ -421,13 +421,17 @@ class InteractiveSim:
 
     def _request_snapshot(self, name: str) -> None:
         """Request a snapshot from a newly started node, as a dashboard does from a real node."""
+        is_reported = False
 
         def on_snapshot(response: Response | None) -> None:
-            if isinstance(response, Fact):
+            nonlocal is_reported
+            if isinstance(response, Fact) and not is_reported:
+                is_reported = True
                 self.facts.append(self._correct_clock_skew(response))
 
+        # The fold discards a snapshot that follows a newer fact, and the callback can come after one.
         if self.world.host(name).running:
-            self.world.ask(name, SnapshotQuery(), on_snapshot)
+            on_snapshot(self.world.ask_and_peek(name, SnapshotQuery(), on_snapshot))
 
 
 def sample_evenly(names: Sequence[str], count: int) -> list[str]:
