@@ -295,6 +295,11 @@ class Records(Protocol):
     node.
     """
 
+    corrupt_counts: dict[int, int]
+    """How many corrupt records the reads have found since the node started, by partition. It includes
+    those whose `CorruptionFound` has yet to arrive. The storage changes this dictionary in place.
+    """
+
     def load(self, partition: int, key: bytes) -> Record | None:
         """Return the record of a key, or None if the key isn't stored."""
         ...
@@ -312,12 +317,6 @@ class Records(Protocol):
     ) -> list[tuple[bytes, Record]]:
         """Return records like `scan`, but only those in one leaf of a hash tree with `leaves`
         leaves.
-        """
-        ...
-
-    def count_corrupt_found(self, partition: int, /) -> int:
-        """Return how many corrupt records the reads of a partition have found since the node started,
-        including those whose `CorruptionFound` has yet to arrive.
         """
         ...
 

@@ -115,7 +115,7 @@ class Disk:
         self.found_positions: list[bytes] = []
         """The scan position of each record in `found`."""
         self._reported: set[tuple[int, bytes]] = set()
-        self._found_counts: dict[int, int] = {}
+        self.corrupt_counts: dict[int, int] = {}
 
     # --- crashes and faults --------------------------------------------------------------------
 
@@ -126,7 +126,7 @@ class Disk:
         self.found.clear()
         self.found_positions.clear()
         self._reported.clear()
-        self._found_counts.clear()
+        self.corrupt_counts.clear()
 
     def simulate_crash(self, *, commit_completes: bool) -> None:
         """Discard the writes that are not yet durable, as a crash would. If `commit_completes` is true,
@@ -257,9 +257,6 @@ class Disk:
         finally:
             self._reported = reported
 
-    def count_corrupt_found(self, partition: int) -> int:
-        return self._found_counts.get(partition, 0)
-
     def _is_corrupt(self, partition: int, key: bytes) -> bool:
         """Return whether a record is corrupt and has not been rewritten since."""
         if (partition, key) not in self._corrupt:
@@ -268,7 +265,7 @@ class Disk:
         damaged = visible_record is self.durable.records.get(partition, {}).get(key)
         if damaged and (partition, key) not in self._reported:
             self._reported.add((partition, key))
-            self._found_counts[partition] = self.count_corrupt_found(partition) + 1
+            self.corrupt_counts[partition] = self.corrupt_counts.get(partition, 0) + 1
             self.found.append(partition)
             self.found_positions.append(position(key))
         return damaged

@@ -34,6 +34,11 @@ class WriteHistory(Struct, frozen=True, array_like=True):
 
     def with_write(self, term: int, seq: int, master: NodeId) -> WriteHistory:
         """Return a history that also covers the writes of a term up to `seq`."""
+        if self.ends and term > self.untracked_term:
+            latest_term, latest_master, latest_seq = self.ends[-1]
+            if (term, master) == (latest_term, latest_master) and seq > latest_seq:
+                # A `failover` follower takes this path for every write, so it avoids the sorting.
+                return WriteHistory(self.untracked_term, (*self.ends[:-1], (term, master, seq)))
         return self.joined(WriteHistory(ends=((term, master, seq),)))
 
     def joined(self, other: WriteHistory) -> WriteHistory:

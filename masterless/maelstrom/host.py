@@ -59,6 +59,7 @@ class MemoryRecords:
         self._records: dict[int, dict[bytes, Record]] = {}
         self._hints: dict[tuple[NodeId, int, bytes], int] = {}
         self._metas: dict[str, bytes] = {}
+        self.corrupt_counts: dict[int, int] = {}
 
     def apply(self, writes: tuple[DiskWrite, ...]) -> None:
         for write in writes:
@@ -104,9 +105,6 @@ class MemoryRecords:
             page.append((key, records[key]))
             size += len(key) + total_value_bytes(records[key].versions)
         return page
-
-    def count_corrupt_found(self, _partition: int) -> int:
-        return 0
 
     def keys(self, partition: int) -> int:
         return len(self._records.get(partition, ()))

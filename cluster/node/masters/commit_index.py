@@ -37,7 +37,8 @@ class CommitIndex:
 
     def advance(self, term: int, seq: int) -> None:
         """Record a committed write. The disk must have a complete copy of that term's data."""
-        self._index = max(self._index, (term, seq))
+        if (term, seq) > self._index:
+            self._index = (term, seq)
 
     def reset(self) -> None:
         """Forget the index, because an operator has deliberately gone back to a backup."""

@@ -7,7 +7,7 @@ from functools import partial
 
 from cluster.config import ArchitectureConfig, Config
 from cluster.facts.node import WritesDiscarded
-from cluster.node.masters.replication import has_write_stamp, write_stamp_of
+from cluster.node.masters.replication import WriteStamp, has_write_stamp, write_stamp_of
 from cluster.protocol.effects import DiskWrite, DropRecord, PutRecord, Records
 from cluster.protocol.membership.membership import Membership
 from cluster.protocol.messages import Accept, CopyPage, CopyRequest
@@ -256,8 +256,9 @@ class FollowerReplica:
         self._out.persist(writes, on_stored)
 
     def _is_replaced_by(self, local: Versions, replicated: Versions) -> bool:
-        if self.are_terms_ordered or self._is_of_current_term(local):
-            return write_stamp_of(local) < write_stamp_of(replicated)
+        stamp = write_stamp_of(local)
+        if self.are_terms_ordered or self._is_current(stamp):
+            return stamp < write_stamp_of(replicated)
         return local.siblings != replicated.siblings
 
     def _loses_writes_before_copy(self, local: Versions, body: Accept) -> bool:
@@ -341,5 +342,7 @@ class FollowerReplica:
             yield PutRecord(partition, key, Record(versions))
 
     def _is_of_current_term(self, versions: Versions) -> bool:
-        stamp = write_stamp_of(versions)
+        return self._is_current(write_stamp_of(versions))
+
+    def _is_current(self, stamp: WriteStamp) -> bool:
         return (stamp.term, stamp.master) == (self.term, self.master)

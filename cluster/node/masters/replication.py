@@ -133,9 +133,11 @@ def has_write_stamp(versions: Versions) -> bool:
     """Return whether a record has the format that a master writes. Such a record has exactly one
     value, and its version vector mentions only the write of that value.
     """
-    if len(versions.siblings) != 1 or write_stamp_of(versions) == NO_WRITE:
+    if len(versions.siblings) != 1:
         return False
     sibling = versions.siblings[0]
+    if _parse_term_and_master(sibling.actor) is None:
+        return False
     return versions.context == {sibling.actor: sibling.counter}
 
 

@@ -84,7 +84,8 @@ class RecordCache:
         self.on_change: OnChange = lambda _partition, _key, _old, _new: None
         self.on_corruption: Callable[[int], None] = lambda _partition: None
         """Callback that receives a partition during the read that finds a corrupt record in it."""
-        self._corrupt_counts: dict[int, int] = {}
+        self.corrupt_counts = records.corrupt_counts
+        self._noticed_counts: dict[int, int] = {}
 
     def clear(self) -> None:
         """Clear the cache for a new input. The previous input's writes are now visible in storage."""
@@ -127,18 +128,15 @@ class RecordCache:
         if cache_key in self.held:
             return self.held[cache_key]
         record = self.held[cache_key] = self._records.load(partition, key)
-        if record is None:
+        if record is None and partition in self.corrupt_counts:
             self._notice_corruption(partition)
         return record
 
-    def count_corrupt_found(self, partition: int) -> int:
-        return self._records.count_corrupt_found(partition)
-
     def _notice_corruption(self, partition: int) -> None:
         """Report new corruption at once, because `CorruptionFound` would arrive after the response."""
-        count = self.count_corrupt_found(partition)
-        if count != self._corrupt_counts.get(partition, 0):
-            self._corrupt_counts[partition] = count
+        count = self.corrupt_counts.get(partition, 0)
+        if count != self._noticed_counts.get(partition, 0):
+            self._noticed_counts[partition] = count
             self.on_corruption(partition)
 
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
