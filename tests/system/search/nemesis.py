@@ -20,6 +20,7 @@ from typing import NamedTuple
 
 from cluster.protocol.effects import Emit, Persist, Reply, Send
 from cluster.protocol.inputs import RequestReceived, TimerFired
+from cluster.protocol.messages import PushPull
 from cluster.sim.network import RESPONSE_TIMEOUT_US
 from tests.system.search.faults import Fault, Injection, Target
 from tests.system.search.steps import Step
@@ -74,7 +75,8 @@ def _message_kind(body: object) -> str:
     name = type(body).__name__
     if getattr(body, "pre_vote", False):
         return f"Pre{name}"
-    return f"{name}(records)" if getattr(body, "records", ()) else name
+    has_stored_records = getattr(body, "records", ()) and not isinstance(body, PushPull)
+    return f"{name}(records)" if has_stored_records else name
 
 
 def _hash_to_fraction(seed: int, subject: tuple[object, ...]) -> float:

@@ -219,7 +219,7 @@ class Wiretap:
 
     def _record(self, table, target: NodeId, packet) -> None:
         for body in _bodies_of(packet):
-            records = (*packet.records, *getattr(body, "records", ()))
+            records = (*packet.records, *(body.records if isinstance(body, PushPull) else ()))
             table[packet.sender, target].append(Message(self.world.now, body, records))
 
     def _on_ask(self, name: NodeId, request, then) -> None:
