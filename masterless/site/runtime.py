@@ -36,7 +36,7 @@ UNUSED: Final = re.compile(
     | (cluster/sim/(trial|http_routes|clients/(public|repeats))|talk/learn/(live|recorder)
     |cluster/observe/recording/(reader|repair|scan))\.py
     | (cluster/observe/sources/(clock_watcher|copy_poller|demo|followed_demo|history|http_probe|live
-    |master_alias|node_certificates|pod_evidence|polled|routed)
+    |history_reader|master_alias|node_certificates|pod_evidence|polled|routed|trouble_\w+)
     |cluster/observe/polling/(adapter|addresses|base|certificates|checks|mesh|passwords|poller)
     |talk/slideshow/(dashboard|dashboard_choice|number_input|painting|reload|text_pager))\.py
     | (textual/(_binary_encode|_doc|_markup_playground|_text_area_theme|_win_sleep)
