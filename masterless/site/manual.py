@@ -34,6 +34,7 @@ IMPORTED_PAGES: Final = {"../talk/elixir/MEASURED.md": "reference/elixir-experim
 SCENARIO: Final = re.compile(r"^\./demo\.sh sim '(#[^']+)'\n```$", re.MULTILINE)
 """The last line of a code block that opens a shared run. The group is the fragment of its link."""
 _LINK: Final = re.compile(r"\[([^\]]*)\]\((\.\./[^)#]*)(#[^)]*)?\)")
+_CODE: Final = re.compile(r"(`+).+?\1")
 _CONFIG: Final = """
 site_name: masterless manual
 use_directory_urls: false
@@ -138,7 +139,18 @@ def adapt_for_site(markdown: str, page_path: str) -> str:
         link = f'<a class="md-button md-button--primary" href="{top}../index.html{escape(command[1])}">'
         return f"{command[0]}\n\n<p>{link}Run this scenario in your browser</a></p>"
 
-    return SCENARIO.sub(add_button, _LINK.sub(replace_link, _indent_lists(markdown)))
+    markdown = _indent_lists(_unescape_code_in_tables(markdown))
+    return SCENARIO.sub(add_button, _LINK.sub(replace_link, markdown))
+
+
+def _unescape_code_in_tables(text: str) -> str:
+    """Remove the backslash that GitHub requires before a pipe in a table's code. Zensical would show it."""
+    lines = text.split("\n")
+    for token in MarkdownIt().enable("table").parse(text):
+        if token.type == "tr_open" and token.map is not None:
+            row = token.map[0]
+            lines[row] = _CODE.sub(lambda code: code[0].replace("\\|", "|"), lines[row])
+    return "\n".join(lines)
 
 
 def _indent_lists(text: str) -> str:

@@ -42,6 +42,11 @@ def count_blocks(html: str) -> Counter[str]:
     return Counter(re.findall(r"<(h[1-6]|ol|ul|li|tr|pre|img)[ >]", html))
 
 
+def cell_texts(html: str) -> list[str]:
+    cells = re.findall(r"(?s)<t[dh][ >].*?</t[dh]>", html)
+    return [unescape(re.sub("<[^>]+>", "", cell)) for cell in cells]
+
+
 @pytest.mark.slow
 @pytest.mark.long
 def test_pages_are_complete_and_self_contained(tmp_path: Path) -> None:
@@ -55,7 +60,9 @@ def test_pages_are_complete_and_self_contained(tmp_path: Path) -> None:
     for source in sorted(set(DOCS.rglob("*.md")) - {DOCS / "README.md"}):
         name = source.relative_to(DOCS).with_suffix(".html").as_posix()
         article = (out / name).read_text("utf-8").partition("<article")[2].partition("</article")[0]
-        assert count_blocks(article) == count_blocks(parser.render(source.read_text("utf-8"))), name
+        expected = parser.render(source.read_text("utf-8"))
+        assert count_blocks(article) == count_blocks(expected), name
+        assert cell_texts(article) == cell_texts(expected), name
         assert f'{name}"' in navigation
 
     targets = set()
