@@ -16,6 +16,7 @@ from cluster.observe.recording.stage_moments import (
     walked_stages,
 )
 from cluster.observe.state.incident_accounts import IncidentAccount, incident_accounts
+from cluster.observe.view.episodes.model import episode_id_of
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.screen_names import ScreenName
 from cluster.runtime import clock
@@ -69,7 +70,7 @@ class StageWalk:
 
     def try_open(self, scene: Scene, stage_name: str = "") -> bool:
         """Show the named stage, or else the first. Return False if there is no incident to walk."""
-        route = visit.route if (visit := self._visit) else self._plan(scene)
+        route = visit.route if (visit := self._visit) else self._plan(scene, stage_name)
         if route is None or not (stages := walked_stages(route.incident)):
             return False
         index = next((i for i, each in enumerate(stages) if stage_name in ("", each.name)), None)
@@ -112,8 +113,12 @@ class StageWalk:
             self._state.show_notice(ENDED)
         return is_extra
 
-    def _plan(self, scene: Scene) -> _Route | None:
-        """Choose the displayed incident. Before any failure, choose the history's first incident."""
+    def _plan(self, scene: Scene, stage_name: str) -> _Route | None:
+        """Choose the displayed incident. Before any failure, choose the history's first incident.
+
+        If the user has chosen neither an incident nor a stage, the followed key decides between
+        failures that overlap.
+        """
         if not can_walk(scene):
             return None
         playback, screen = self._feed.playback, self._state.selection.screen
@@ -122,6 +127,8 @@ class StageWalk:
         if not timeline.growing:
             view, now, origin = timeline.view(timeline.count), timeline.end_us, playback.player
         shown = displayed_incident(scene) if screen == "recovery" else scene_incident(scene)
+        if shown is not None and screen != "recovery" and not stage_name:
+            shown = _incident_of_followed_key(scene, shown)
         if shown is None:
             incident = next(iter(incident_accounts(view, now)), None)
         elif (incident := find_account(view, now, shown)) is None:
@@ -154,3 +161,21 @@ class StageWalk:
         if self._state.selection.screen == "overview":
             self._state.selection = open_screen(self._state.selection, route.origin_screen)
         self._state.show_notice("")
+
+
+def _incident_of_followed_key(scene: Scene, shown: IncidentAccount) -> IncidentAccount:
+    """Return an incident that left a hint of the followed key, if it overlaps the displayed one.
+    Otherwise, the key's replicas would catch up during stages that don't explain why.
+    """
+    view, now = scene.view, scene.now
+    for incident in (shown, *reversed(incident_accounts(view, now))):
+        if (incident.ended or now) < shown.began or (shown.ended or now) < incident.began:
+            continue
+        episode = view.episodes.find(episode_id_of(incident))
+        hints = episode.hints if episode is not None else ()
+        if any(
+            hint.key == view.followed.key and (incident.sides or hint.target in incident.subjects)
+            for hint in hints
+        ):
+            return incident
+    return shown

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from cluster.client.demo_key.writer import WriterOrder
 from cluster.config import MS, SECOND
 from cluster.facts.envelope import Fact
 from cluster.facts.node import FaultInjected
@@ -26,6 +27,7 @@ from tui.draw.themes import initial_appearance
 from tui.explain.followed import followed_copies
 from tui.explain.pictured_story import pictured_story
 from tui.explain.stage_selection import STAGE_TARGET
+from tui.explain.stages import scene_incident
 from tui.keymap import BOUND
 from tui.scene import Scene
 
@@ -203,6 +205,31 @@ def test_space_pauses_only_some_time_after_the_last_stop(monkeypatch) -> None:
     assert (viewer.press("r", *["space"] * 3), viewer.scene.frozen) == (None, False)
     assert (viewer.press("space"), viewer.scene.frozen) == (None, False)
     assert (viewer.run(3).press("space"), viewer.scene.frozen) == (None, True)
+
+
+@pytest.mark.slow
+@pytest.mark.long
+def test_walk_prefers_the_overlapping_failure_that_left_a_hint_of_the_followed_key() -> None:
+    viewer = Viewer()
+    replica, other = (
+        next(
+            name
+            for name, copy in followed_copies(viewer.scene).nodes.items()
+            if copy.is_replica == is_replica
+        )
+        for is_replica in (True, False)
+    )
+    viewer.run(f"kill {replica}", f"kill {other}", 2).send(WriterOrder("write"))
+    viewer.run(2, f"start {replica}", 2, f"start {other}", 4)
+    assert scene_incident(viewer.scene).subject == other
+    viewer.press("r")
+    assert viewer.scene.walk.incident.subject == replica
+    viewer.press("escape")
+    viewer.click("dead")
+    assert viewer.scene.walk.incident.subject == other
+    viewer.press("escape")
+    viewer.run(f"kill {other}", 2).press("r")
+    assert viewer.scene.walk.incident.subject == other
 
 
 class StreamedViewer(Viewer, StreamedCluster):
