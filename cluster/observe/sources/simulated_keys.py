@@ -36,7 +36,11 @@ def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOpe
         return replace(operation, outcome=outcome, detail="the simulation was rewound")
     writes = tuple(map(format_stored_value, result.open_writes))
     operation = replace(
-        operation, overlapped=result.overlapped, open_writes=writes, step=result.step
+        operation,
+        ended_at=result.ended_at,
+        overlapped=result.overlapped,
+        open_writes=writes,
+        step=result.step,
     )
     match result.response:
         case None:

@@ -94,6 +94,8 @@ class KeyOperation(KeyRequest, frozen=True, kw_only=True):
 
     at: int = 0
     """The time of the request, in microseconds on the cluster's clock."""
+    ended_at: int = 0
+    """The time at which the client had the result, or 0 until then."""
     outcome: KeyOutcome = "pending"
     replicas: tuple[NodeId, ...] = ()
     """The nodes that stored the write or answered the read."""

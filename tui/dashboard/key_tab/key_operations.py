@@ -73,17 +73,22 @@ def validation_error(request: KeyRequest) -> str:
 
 class KeyOperationRunner:
     """Runs a dashboard's reads and writes one at a time. `on_change` is called when an operation
-    starts and when it ends.
+    starts and when it ends. `now` returns the time on the cluster's clock.
     """
 
-    def __init__(self, store: KeyStore | None, on_change: Callable[[KeyOperation], None]) -> None:
+    def __init__(
+        self,
+        store: KeyStore | None,
+        on_change: Callable[[KeyOperation], None],
+        now: Callable[[], int],
+    ) -> None:
         self.store = store
         self.latest: KeyOperation | None = None
         self.finished: tuple[KeyOperation, ...] = ()
         """The latest finished operations, oldest first."""
         self.stepping = False
         """Whether step mode is on. Operations then overlap, because the user decides when each ends."""
-        self._on_change = on_change
+        self._on_change, self._now = on_change, now
         self._lock = asyncio.Lock()
         self._pending = 0
         self._tasks = TaskSet()
@@ -114,7 +119,10 @@ class KeyOperationRunner:
         self._pending += 1
         try:
             async with nullcontext() if self.stepping else self._lock:
-                return self.add_to_history(await self.store.perform(operation, view), view)
+                result = await self.store.perform(operation, view)
+                if not result.ended_at:  # Only a simulation reports the time itself.
+                    result = replace(result, ended_at=self._now())
+                return self.add_to_history(result, view)
         finally:
             self._pending -= 1
 

@@ -274,7 +274,9 @@ async def test_browser_viewer_writes_only_with_the_token_to_a_writable_dashboard
 async def test_server_side_check_rejects_oversized_input() -> None:
     store = RecordingStore()
     oversized = replace(PUT, value="x" * (LINE_MAX + 1))
-    result = await KeyOperationRunner(store, lambda _: None).perform(oversized, ClusterView())
+    result = await KeyOperationRunner(store, lambda _: None, lambda: 0).perform(
+        oversized, ClusterView()
+    )
     assert (result.outcome, store.requests) == ("failed", [])
 
 
