@@ -154,6 +154,8 @@ def key_history(
     key: str,
     now: int,
     followed: FollowedKey | None = None,
+    *,
+    has_master: bool = False,
 ) -> list[KeyEvent]:
     """Return the known events of a key up to `now`, oldest first."""
     facts = TraceIndex(trace).facts_about(key)
@@ -167,7 +169,8 @@ def key_history(
         contexts += [copy.held.context for copy in followed.copies.values() if copy.held]
         for sibling in _siblings_by_version(copies).values():
             events += _events_for_holders(sibling, followed, contexts)
-    return sorted([*_events_for_stored_values(copies, contexts), *events], key=attrgetter("at"))
+    writes = _events_for_stored_values(copies, contexts, has_master=has_master)
+    return sorted([*writes, *events], key=attrgetter("at"))
 
 
 def _siblings_by_version(copies: tuple[KeyCopy, ...]) -> dict[tuple[str, int], SiblingJson]:
@@ -175,10 +178,13 @@ def _siblings_by_version(copies: tuple[KeyCopy, ...]) -> dict[tuple[str, int], S
 
 
 def _events_for_stored_values(
-    copies: tuple[KeyCopy, ...], contexts: list[Context]
+    copies: tuple[KeyCopy, ...], contexts: list[Context], *, has_master: bool
 ) -> list[KeyEvent]:
     """Return a history entry for the write of each stored value of a key. The entry also names the
     replicas on which the value has since been overwritten.
+
+    A master gives its own version to a value that it recovers or merges, so that version doesn't
+    identify the node that wrote the value.
     """
     events: list[KeyEvent] = []
     for dot, sibling in _siblings_by_version(copies).items():
@@ -188,7 +194,10 @@ def _events_for_stored_values(
                 if c.held and c.node not in holders and c.held.context.get(dot[0], 0) >= dot[1]]  # fmt: skip
         newer = f", since replaced on {join_spaced(replaced_on)}" if replaced_on else ""
         label = format_context({sibling.actor: sibling.counter}, contexts)
-        text = f"{sibling.replica} wrote {value_text(sibling)} as version {label}{newer}"
+        if has_master:
+            text = f"{value_text(sibling)} was written, and now has version {label}{newer}"
+        else:
+            text = f"{sibling.replica} wrote {value_text(sibling)} as version {label}{newer}"
         tone = "muted" if replaced_on else "plain"
         events.append(KeyEvent(sibling.written_at, NodeId(sibling.replica), text, tone, label))
     return events

@@ -12,6 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.observe.details.key_detail import key_history
+from cluster.observe.state.masters import architecture_of
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.followed_key import FollowedKey
 from cluster.observe.view.key_inspection import KeyInspection, KeyReadResult
@@ -166,8 +167,13 @@ def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: KeyInspecti
         return
     key = inspection.key
     view = scene.view
+    has_master = architecture_of(view) != "masterless"
     events = (
-        key_history(inspection.copies, view.trace, key, scene.now, view.followed) if key else []
+        key_history(
+            inspection.copies, view.trace, key, scene.now, view.followed, has_master=has_master
+        )
+        if key
+        else []
     )
     hidden = max(0, len(events) - (box.height - 2))
     inner = paint_panel(

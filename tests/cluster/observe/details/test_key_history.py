@@ -116,6 +116,11 @@ def test_history_omits_future_events() -> None:
     assert [line.node for line in lines] == [N1, N1]
 
 
+def test_version_under_a_master_names_no_writer() -> None:
+    (red, _) = key_history(copies(), Trace(), KEY, DEAD, has_master=True)
+    assert red.text == '"red" was written, and now has version n1:3'
+
+
 def test_replaced_value_names_the_replica_that_replaced_it() -> None:
     newer = KeyCopy(N4, DEAD, ReplicaJson("n4", True, {"n1.1f.1": 4}, ()))
     (red, _) = key_history((*copies(), newer), Trace(), KEY, DEAD)
