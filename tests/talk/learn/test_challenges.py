@@ -12,7 +12,7 @@ from cluster.observe.view.key_operation import KeyOperation
 from cluster.sim.stepping.steps import STEP_SYNTAX, parse_step
 from cluster.values.fault_actions import parse_fault, toggle_if_repeated
 from cluster.values.members import NodeId
-from talk.deck.model import DeckError
+from talk.deck.model import Act, DeckError
 from talk.learn.backends import SimulatedLessonBackend
 from talk.learn.lesson import open_lessons
 from talk.learn.progress import CompletedLessons
@@ -52,7 +52,7 @@ async def play(number: int, attempt: str) -> LessonState:
         for line in f"{attempt}; wait 1".split("; "):
             match line.split():
                 case "wait", seconds:
-                    for _ in range(10 * int(seconds)):
+                    for _ in range(round(10 * float(seconds))):
                         await session.advance_one_tick()
                 case "put", node, value, *w:
                     put = KeyOperation("put", key, value, NodeId(node), w=sum(map(int, w)))
@@ -81,6 +81,25 @@ async def test_solution_completes_the_challenge_and_a_near_miss_does_not(number:
     failed = await play(number, failure)
     assert failed.has_unsolved_challenge
     assert failed.has_failed_challenge == (number in (11, 14))
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.parametrize("pause_s", [1.2, 1.3])
+async def test_solution_loses_a_write_even_if_n2_is_moved_while_n3_copies_it(
+    pause_s: float,
+) -> None:
+    """The site moves one node at a time, so n2 is the master for a moment."""
+    actions = (each for each in LESSONS[13].steps[0].cue.steps if isinstance(each, Act))
+    lines = []
+    for action in actions:
+        if action.request is not None:
+            lines.append(f"put {action.request.node} {action.request.value}")
+        elif action.verb == "split":
+            lines.append(f"split n1; wait {pause_s}; split n1 n2; wait 3")
+        elif action.verb == "heal":
+            lines.append("heal; wait 3")
+    assert (await play(13, "; ".join(lines))).is_complete
 
 
 def test_wait_in_step_mode_is_rejected() -> None:
