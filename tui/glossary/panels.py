@@ -38,7 +38,7 @@ ENTRIES: Final = (
       "The time that a node takes to respond. The scale is logarithmic.", p99_now,
       screens=_PLOTS,
       figure="latencies"),
-    E(("Requests", "saved", "served", "failed"), "The requests that succeed and fail per second. The demo's clients count a write as failed only after retries.",
+    E(("Requests", "saved", "served", "failed", "no requests", "idle"), "The requests that succeed and fail per second. The demo's clients count a write as failed only after retries.",
       screens=_PLOTS),
     E(("Messages", "between nodes"), "The messages that all nodes send to each other per second, by kind.",
       screens=_PLOTS),

@@ -21,6 +21,7 @@ from cluster.observe.details.node_detail import bytes_sent_per_second, stored_hi
 from cluster.observe.state.rates import (
     complete_slots,
     counts_saved_writes,
+    failed_per_second,
     format_latency,
     format_rate,
     scope_suffix,
@@ -60,6 +61,14 @@ def _chart_time_range(scene: Scene) -> TimeSlots:
     return complete_slots(scene.now, max(2, min(SPAN_US // SECOND, since_first)))
 
 
+def _current_figure(curve: Curve, format_value: Callable[[float], str]) -> str:
+    """Return the latest value. Beside earlier activity, a bare zero would read as the total."""
+    if curve.latest_value is None:
+        return ""
+    figure = format_value(curve.latest_value)
+    return f"{figure} now" if curve.latest_value == 0 and any(curve.values) else figure
+
+
 def _linear_chart(
     title: str,
     subtitle: str,
@@ -68,12 +77,7 @@ def _linear_chart(
     window: TimeSlots,
 ) -> PlotPane:
     lines = tuple(
-        PlotLine(
-            curve.word,
-            curve.values,
-            curve.role,
-            "" if curve.latest_value is None else format_value(curve.latest_value),
-        )
+        PlotLine(curve.word, curve.values, curve.role, _current_figure(curve, format_value))
         for curve in curves
     )
     return PlotPane(
@@ -94,6 +98,8 @@ def _requests_chart(scene: Scene, window: TimeSlots) -> PlotPane:
     curves = metrics.throughput_curves(view, scene.now, window)
     if counts_saved_writes(view):
         subtitle = "the workload's writes per second after retries, not yours"
+    elif any(each.is_write and not each.row.updates for each in scene.own_requests.finished):
+        subtitle = f"per second{scope_suffix(view, scene.now)}; each of your writes reads first"
     else:
         subtitle = (
             f"valid reads and writes per second{scope_suffix(view, scene.now) or ' at the nodes'}"
@@ -121,10 +127,46 @@ def _periods_without_success(
         if began < window.end and ended > window.starts[0]:
             yield EmptyPeriod(began, ended, labels, "bad")
     for began, ended, slots in _periods(window, [value == 0 for value in succeeded.values]):
-        has_failures = any(failed.values[slots])
-        is_measured = any(start < ended and began < end for start, end in outages)
-        if not is_measured and (has_failures or ended - began >= _IDLE_MIN_US):
-            yield EmptyPeriod(began, ended, labels, "bad" if has_failures else "muted")
+        if any(start < ended and began < end for start, end in outages):
+            continue
+        failures = [
+            at for at, rate in zip(window.starts[slots], failed.values[slots], strict=True) if rate
+        ]
+        yield from _failing_and_idle_periods(
+            began, ended, failures, labels, _idle_labels(scene) or labels
+        )
+
+
+def _failing_and_idle_periods(
+    began: int,
+    ended: int,
+    failures: Sequence[int],
+    labels: tuple[str, ...],
+    idle_labels: tuple[str, ...],
+) -> list[EmptyPeriod]:
+    """Divide a period without a success. `failures` has the start of each second with a failure."""
+    periods: list[EmptyPeriod] = []
+    quiet_since = began
+    for at in failures:
+        if at - quiet_since >= _IDLE_MIN_US:
+            periods.append(EmptyPeriod(quiet_since, at, idle_labels, "muted"))
+        if periods and periods[-1].role == "bad":
+            periods[-1] = periods[-1]._replace(ended=at + SECOND)
+        else:
+            periods.append(EmptyPeriod(at, at + SECOND, labels, "bad"))
+        quiet_since = at + SECOND
+    if ended - quiet_since >= _IDLE_MIN_US:
+        periods.append(EmptyPeriod(quiet_since, ended, idle_labels, "muted"))
+    return periods
+
+
+def _idle_labels(scene: Scene) -> tuple[str, ...]:
+    """Return the labels of a period without successes and failures, if that proves it idle. A workload
+    can be waiting for a response, and an external system doesn't count its failures.
+    """
+    if counts_saved_writes(scene.view) or engine_info(scene.view) is not None:
+        return ()
+    return "no requests", "idle"
 
 
 def _format_latency_tick(ms: float) -> str:
@@ -145,20 +187,23 @@ def _latency_chart(scene: Scene, window: TimeSlots) -> PlotPane:
     elif any(each.failed for each in rates):
         reason = "A rejected request has no latency to show."
     served = total_series(view.nodes.values(), scene.now, window, served_per_second)
-    slots = zip(served, *(curve.values for curve in curves), strict=True)
-    is_idle = [rate == 0 and set(latencies) == {None} for rate, *latencies in slots]
+    columns = zip(served, *(curve.values for curve in curves), strict=True)
+    is_idle = [rate == 0 and set(latencies) == {None} for rate, *latencies in columns]
     shortest_us = SECOND if counts_saved_writes(view) else _IDLE_MIN_US
+    failed = total_series(view.nodes.values(), scene.now, window, failed_per_second)
+    periods: list[EmptyPeriod] = []
+    for began, ended, slots in _periods(window, is_idle):
+        if ended - began < (shortest_us if began > window.starts[0] else _IDLE_MIN_US):
+            continue
+        idle_labels = () if any(failed[slots]) else _idle_labels(scene)
+        labels = idle_labels or ("no request completed", "none completed")
+        periods.append(EmptyPeriod(began, ended, labels, "muted"))
     return replace(
         chart,
         axis=logarithmic_axis(value for line in chart.lines for value in line.values),
         number=_format_latency_tick,
         empty=unavailable_reason(view, "latencies") or reason,
-        empty_periods=tuple(
-            EmptyPeriod(began, ended, ("no request completed", "none completed"), "muted")
-            for began, ended, _ in _periods(window, is_idle)
-            if ended - began >= shortest_us
-            and (began > window.starts[0] or ended - began >= _IDLE_MIN_US)
-        ),
+        empty_periods=tuple(periods),
     )
 
 

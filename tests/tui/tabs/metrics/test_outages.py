@@ -10,10 +10,15 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND
+from cluster.observe.view.key_operation import pending_operation
 from cluster.observe.view.model import TimelineMark
+from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.values.key_requests import KeyRequest
+from cluster.values.members import NodeId
 from tests.tui.story import QUIET, scene_at
 from tests.tui.tabs.overview.simulated import SimulatedCluster
 from tui.draw.frame import Frame, style_by_id
+from tui.own_requests import OwnRequests
 from tui.scene import Scene
 from tui.tabs.metrics import plot_pane
 from tui.tabs.metrics.plot_contents import build_charts
@@ -121,3 +126,22 @@ def test_one_label_covers_the_faults_of_one_command() -> None:
 def test_join_is_not_marked_as_a_failure() -> None:
     scene = SimulatedCluster(answers_per_s=10).run("add", 5).scene
     assert "◌ n6 joins" in "".join(paint(scene, 80, 24).lines())
+
+
+def test_idle_time_is_no_outage_and_the_legend_is_no_total() -> None:
+    cluster = SimulatedCluster(3, background_writes=False)
+    write = KeyRequest("put", "cart", "milk", NodeId("n1"))
+    cluster.send(ManualRequest(1, write))
+    cluster.run(8, "kill n2", "kill n3", 1)
+    failed_at = cluster.now
+    cluster.send(ManualRequest(2, write))
+    own = OwnRequests(finished=(pending_operation(write, failed_at),))
+    scene = replace(cluster.run(12).scene, own_requests=own)
+    charts = build_charts(scene)
+    *before, failure, after = charts["answers"].empty_periods
+    assert (failure.role, failure.labels[0]) == ("bad", "no request served")
+    assert failed_at - SECOND < failure.began < failure.ended < failed_at + 6 * SECOND
+    assert {(each.role, each.labels[0]) for each in (*before, after)} == {("muted", "no requests")}
+    text = "".join(paint(scene, 80, 24).lines())
+    assert "served 0 now" in text
+    assert "each of your writes reads first" in text
