@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from cluster.client.demo_key.writer import WriterOrder
 from cluster.config import SECOND
 from cluster.experiments.compare.results import SCHEDULES
 from cluster.observe.view.screen_names import TABS_BY_NAME
@@ -27,6 +28,7 @@ from masterless.site.cluster_cards import (
     walk_status,
 )
 from masterless.site.content import (
+    COLOUR_KEY,
     PLACES,
     ButtonGroup,
     Card,
@@ -125,11 +127,13 @@ class PageClusterApp(PageApp):
         )
         self.simulation.rests_at = START + REST_US if is_front_page else 0
         self._arrivals = ArrivalDelay()
-        self.shows_diagram = link.setup.partitions > 0 and not link.tab
+        self.shows_diagram = _opens_on_picture(link)
         """Whether the visitor has chosen the picture. Links without a small ring open the dashboard."""
         self._opens_diagram = self.shows_diagram
         self._fingerprint, self._fragment, self._origin = simulator_hash, fragment, fragment
         self._kept_place: StepPlace | None = None
+        self._actions_at_look: int | None = None
+        """The number of actions at the time when the visitor left an experiment for the dashboard."""
         self.source = source = PageSource(link.setup, link=link)
 
         async def begin(_sink: FactSink) -> tuple[FactSource, FaultInjector]:
@@ -160,6 +164,8 @@ class PageClusterApp(PageApp):
 
     def try_navigate(self, fragment: str) -> bool:
         self._lesson_list = self.menu if fragment == LESSON_LIST else None
+        if fragment == self._origin:  # Share has given the same run another address.
+            self._fragment, self._opens_diagram = fragment, _opens_on_picture(self._link)
         if fragment == LESSON_LIST:
             self.menu.completed.reload()
         elif fragment == DASHBOARD:
@@ -250,7 +256,7 @@ class PageClusterApp(PageApp):
 
     def status(self, scene: Scene, offers: list[Offer]) -> PageStatus:
         if self._lesson_list is not None:
-            return lesson_list_status(self.menu)
+            return lesson_list_status(self.menu, self.page.places)
         status = super().status(scene, offers)
         if scene.rerun is not None:
             buttons = main_buttons(*(PageButton(offer.id, offer.label) for offer in offers))
@@ -288,7 +294,8 @@ class PageClusterApp(PageApp):
             *control_groups(others, place, without={"split", "add"} | (main_ids & {_WALK.id})),
             main_buttons(*main),
         )
-        return replace(status, card=card, groups=groups)
+        key = COLOUR_KEY if self.shows_diagram else ""
+        return replace(status, card=card, groups=groups, instructions=key)
 
     def _free_play_buttons(self, scene: Scene, offers: list[Offer]) -> list[PageButton]:
         main = _main_buttons(offers)
@@ -387,6 +394,9 @@ class PageClusterApp(PageApp):
             self.walk.try_handle_action(_WALK_ACTIONS[name])
         elif name == "kill":
             self._kill_a_node()
+        elif name == "picture" and self._has_only_looked():
+            self.destination = self._fragment
+            self.leave()
         elif name in ("dashboard", "picture"):
             self._show_diagram(is_shown=name == "picture")
         elif name == "tutorial":
@@ -394,7 +404,18 @@ class PageClusterApp(PageApp):
         else:
             super().press_button(name)
 
+    def _count_actions(self) -> int:
+        """Return the number of the run's actions, without the orders that hold and release the writer."""
+        done = self.simulation.session.simulation.done
+        return sum(not isinstance(action, WriterOrder) for _, action in done)
+
+    def _has_only_looked(self) -> bool:
+        """Return whether the visitor has left an experiment for the dashboard, and changed nothing."""
+        return self._has_left_step() and self._actions_at_look == self._count_actions()
+
     def _show_diagram(self, *, is_shown: bool) -> None:
+        if self.player.is_playing:
+            self._actions_at_look = self._count_actions()
         self.perform_offer("cancel")
         self._awaits_link = False
         self.reruns.close()
@@ -460,6 +481,10 @@ class PageClusterApp(PageApp):
             self._fragment = self.page.fragment = fragment
             self._opens_diagram = self.shows_diagram
             self.page.send("share", text=fragment)
+
+
+def _opens_on_picture(link: ReplayLink) -> bool:
+    return link.setup.partitions > 0 and not link.tab
 
 
 def _main_buttons(offers: list[Offer]) -> list[PageButton]:

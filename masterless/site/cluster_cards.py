@@ -13,6 +13,7 @@ from cluster.observe.wording.stage_text import stage_headline
 from cluster.sim.interactive.links import ReplayLink
 from cluster.util.grammar import capitalized, joined, singular_or_plural
 from masterless.site.content import (
+    COLOUR_KEY,
     Card,
     PageButton,
     PageStatus,
@@ -122,12 +123,19 @@ def walk_status(scene: Scene, stop: WalkStop, status: PageStatus) -> PageStatus:
     )
     position = f"Stage {stop_title(scene, stop)}"
     headline = stage_headline(stop.stage, stop.incident)
-    definitions = (definition for term, definition in _DEFINITIONS.items() if term in text)
+    undefined = (term for term in _DEFINITIONS if term in text and f"called {term}" not in text)
+    definitions = (_DEFINITIONS[term] for term in undefined)
     card = plain_card(
         headline, text, *definitions, _temporary_copies_text(copies), caption=position
     )
     card = highlight_data(card, copies)
-    return replace(status, verdict=f"In the past: {status.verdict}", card=card, groups=(main,))
+    return replace(
+        status,
+        verdict=f"In the past: {status.verdict}",
+        card=card,
+        groups=(main,),
+        instructions=COLOUR_KEY,
+    )
 
 
 def _temporary_copies_text(copies: KeyCopies) -> str:

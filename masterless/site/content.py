@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from itertools import groupby
 from typing import TYPE_CHECKING, Final, Literal
 
@@ -15,6 +15,7 @@ from tui.actions.model import GROUP_TITLES, Offer, OfferGroup
 from tui.draw.frame import StyledText
 
 if TYPE_CHECKING:
+    from talk.learn.lesson import Lesson
     from talk.learn.menu import LessonMenu
 
 Place = Literal["views", "choices", "actions", "more", "dock"]
@@ -92,6 +93,11 @@ class PageStatus(Struct, frozen=True):
     is_typing: bool = False
 
 
+COLOUR_KEY: Final = (
+    "A value is blue if it is the newest, and grey if it is outdated or its node is down. A hint is "
+    "amber, and a concurrent value is violet. A slice of the ring turns amber or red while a "
+    "replica is down or cut off."
+)
 BACK_TO_CLUSTER: Final = PageButton("cluster", "Back to the cluster")
 
 
@@ -139,18 +145,28 @@ def button_groups(
     )
 
 
-def lesson_list_status(menu: LessonMenu) -> PageStatus:
-    """Return the page that lists the lessons, with a group for each part of the course."""
+def lesson_fragment(lesson: Lesson) -> str:
+    return f"lesson={lesson.number}"
+
+
+def lesson_list_status(menu: LessonMenu, places: Container[str]) -> PageStatus:
+    """Return the page that lists the lessons, with a group for each part of the course. `places` has
+    the fragments of the lessons that the visitor has left in the middle.
+    """
     parts: dict[str, list[PageButton]] = {}
     completed = [each for each in menu.lessons if each.progress_id in menu.completed.names]
     for lesson in menu.lessons:
-        is_done = lesson in completed
+        is_done, detail = lesson in completed, lesson.terms
+        if is_done:
+            detail = "✓ Completed"
+        elif lesson_fragment(lesson) in places:
+            detail = "▸ In progress"
         button = PageButton(
             f"lesson {lesson.number}",
             f"{lesson.number}. {lesson.title}",
             style="done" if is_done else "",
             chosen=lesson is menu.lesson,
-            detail="✓ Completed" if is_done else lesson.terms,
+            detail=detail,
         )
         parts.setdefault(lesson.part or "More lessons", []).append(button)
     groups = [

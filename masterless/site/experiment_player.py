@@ -24,6 +24,7 @@ from cluster.observe.details.key_copies import NO_COPIES, KeyCopies
 from cluster.sim.interactive.link_tours import Leg, Tour
 from cluster.sim.interactive.session import WatchSession
 from masterless.site.content import (
+    COLOUR_KEY,
     ButtonGroup,
     Card,
     PageButton,
@@ -36,7 +37,14 @@ from masterless.site.page_source import STEP_US, PageSource
 from masterless.site.pictures.arrivals import ArrivalDelay, with_deliveries
 from masterless.site.pictures.step_pictures import cluster_picture, step_figure
 from masterless.site.pictures.svg import Markup
-from masterless.site.step_cards import SUMMARY, next_label, outcome_card, position_text
+from masterless.site.step_cards import (
+    SUMMARY,
+    VisitorChoices,
+    next_label,
+    outcome_card,
+    position_text,
+    with_replaced_choices,
+)
 from tui.actions.model import StartExperiment
 from tui.dashboard.demo.experiments import EXPERIMENTS
 from tui.dashboard.demo.model import Step
@@ -64,9 +72,7 @@ _CLEANUP_US: Final = 3 * SECOND
 """Longest wait until a node has deleted the copy of a hint that it has delivered."""
 _FRAME_S: Final = 0.05
 _MISSING_STEP: Final = "The link names a step that doesn't exist, so this is an earlier step."
-_LEAVE: Final = ButtonGroup(
-    "leave", "Leave", "actions", (PageButton("skip", "Explore on your own"),)
-)
+_LEAVE: Final = ButtonGroup("leave", "Leave", "choices", (PageButton("skip", "Leave"),))
 
 
 class StepPlace(NamedTuple):
@@ -107,6 +113,7 @@ class ExperimentPlayer:
         """The saved traces, which follow the steps instead of the frames, and the latest page's copies."""
         self._awaits_onset = False
         self._result_at: TimeUs = 0
+        self._choices = VisitorChoices()
 
     @property
     def _page(self) -> StepPage | None:
@@ -142,6 +149,7 @@ class ExperimentPlayer:
 
     def start(self, name: str) -> None:
         app, finished = self._app, self._finished
+        self._choices = VisitorChoices(app.keys.followed_key, app.state.selection.selected)
         carts = msgspec.msgpack.decode(COMPARISON_FILE.read_bytes(), type=tuple[CartStory, ...])
         app.compare.state = replace(app.compare.state, carts=carts)
         moves = (move for each in EXPERIMENTS if each.name in finished for move in each.moves)
@@ -362,7 +370,9 @@ class ExperimentPlayer:
         position = SUMMARY if is_summary else position_text(self._run, is_onset=is_onset)
         if outcome is None:
             return plain_card(self._run.wait.texts[0], caption=position, story=position)
-        return outcome_card(outcome, self._situation(scene), followed_copies(scene), position)
+        at = self._situation(scene)
+        card = outcome_card(outcome, at, followed_copies(scene), position)
+        return card if self._pages else with_replaced_choices(card, self._choices, at)
 
     # --- the display -----------------------------------------------------------------------------
 
@@ -382,8 +392,14 @@ class ExperimentPlayer:
         if len(skipped) > 1:
             groups.append(ButtonGroup("skipped", "Skipped experiments", "choices", skipped))
         card = self._waiting_card(scene) if page is None else page.card
+        is_figure = page is not None and isinstance(page.picture, Markup)
         return PageStatus(
-            live=True, notice=scene.notice, card=card, groups=tuple(groups), picture="diagram"
+            live=True,
+            notice=scene.notice,
+            card=card,
+            groups=tuple(groups),
+            picture="diagram",
+            instructions="" if is_figure else COLOUR_KEY,
         )
 
     def _waiting_card(self, scene: Scene) -> Card:

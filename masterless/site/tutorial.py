@@ -24,6 +24,7 @@ from masterless.site.content import (
     Picture,
     Place,
     button_groups,
+    lesson_fragment,
     lesson_list_status,
     main_buttons,
     plain_card,
@@ -46,7 +47,7 @@ from masterless.site.page_app import (
 from masterless.site.pictures.arrows import with_request_arrows
 from masterless.site.pictures.lesson_picture import focus_diagram
 from talk.learn.app import TutorialApp
-from talk.learn.card_text import card_sections, challenge_text
+from talk.learn.card_text import Paragraph, card_sections, challenge_text
 from talk.learn.hashing_panels import WIDE_PANELS
 from talk.learn.lesson import Lesson, manual_page_name
 from talk.learn.menu import LessonMenu
@@ -92,7 +93,7 @@ class PageTutorial(PageApp, TutorialApp):
             name for name, screen in TABS_BY_NAME.items() if screen == self.state.selection.screen
         )
         tab = next(tabs, "overview")
-        return _fragment_of(lesson) + ("" if tab == "overview" else f"&tab={tab}")
+        return lesson_fragment(lesson) + ("" if tab == "overview" else f"&tab={tab}")
 
     def try_navigate(self, fragment: str) -> bool:
         self.in_menu = fragment == LESSON_LIST
@@ -106,12 +107,12 @@ class PageTutorial(PageApp, TutorialApp):
 
     async def _switch_lesson(self) -> None:
         assert self._requested is not None
-        self._returns_to = parse_place(self.page.places.get(_fragment_of(self._requested), ""))
+        self._returns_to = parse_place(self.page.places.get(lesson_fragment(self._requested), ""))
         await super()._switch_lesson()
 
     def action_restart(self) -> None:
         if self.session is not None and not self.in_menu:
-            self.page.keep_place(_fragment_of(self.session.state.lesson), "")
+            self.page.keep_place(lesson_fragment(self.session.state.lesson), "")
         super().action_restart()
 
     def _is_starting(self) -> bool:
@@ -127,7 +128,7 @@ class PageTutorial(PageApp, TutorialApp):
             if self._returns_to is None and session.state.phase == "ready":
                 is_left = self.in_menu and session.state.is_complete
                 place = "" if is_left else format_place(session.state)
-                self.page.keep_place(_fragment_of(session.state.lesson), place)
+                self.page.keep_place(lesson_fragment(session.state.lesson), place)
         super()._focus_dashboard_on_step()
 
     # --- the page --------------------------------------------------------------------------------
@@ -144,7 +145,7 @@ class PageTutorial(PageApp, TutorialApp):
 
     def status(self, scene: Scene, offers: list[Offer]) -> PageStatus:
         if self.in_menu:
-            return lesson_list_status(self.menu)
+            return lesson_list_status(self.menu, self.page.places)
         if (session := self.session) is None or self._is_starting():
             lesson = self.menu.lesson
             place = self._returns_to
@@ -206,10 +207,6 @@ class PageTutorial(PageApp, TutorialApp):
         return diagram
 
 
-def _fragment_of(lesson: Lesson) -> str:
-    return f"lesson={lesson.number}"
-
-
 def _action_groups(state: LessonState, offers: list[Offer]) -> tuple[ButtonGroup, ...]:
     """Place the actions. Those that the step doesn't need are collapsed."""
     offers = [
@@ -259,17 +256,18 @@ def _main_buttons(state: LessonState, offers: list[Offer], waiting_text: str) ->
 
 def _lesson_card(state: LessonState) -> Card:
     paragraphs = tuple(
-        CardParagraph(name_tabs_without_keys(paragraph.text), paragraph.marker)
+        converted
         for section in card_sections(state)
         for paragraph in section
         if not (paragraph.answer and state.has_open_question)
+        for converted in _page_paragraphs(paragraph)
     )
     caption = state.lesson.label
     if len(state.lesson.steps) > 1:
         caption += f" · step {state.shown + 1} of {len(state.lesson.steps)}"
     if state.showing_result:
         caption += " · result"
-    return Card(state.step.title, (*paragraphs, *_manual_links(state)), caption)
+    return Card(state.step.title, paragraphs, caption)
 
 
 def name_tabs_without_keys(text: StyledText) -> StyledText:
@@ -283,12 +281,21 @@ def name_tabs_without_keys(text: StyledText) -> StyledText:
     return spans
 
 
-def _manual_links(state: LessonState) -> Iterator[CardParagraph]:
-    """Yield a link for each page of the manual that the card refers to."""
-    for block in state.step.explanation if state.showing_result else state.step.text:
-        for page in filter(None, map(manual_page_name, block.links)):
-            label = f"Open the manual: {page.rpartition('/')[2]}"
-            yield CardParagraph([(label, "")], url=f"manual/{page}.html")
+def _page_paragraphs(paragraph: Paragraph) -> Iterator[CardParagraph]:
+    """Replace the commands that open the manual in a terminal with links. The paragraph itself
+    becomes the first link.
+    """
+    end = len(paragraph.text) - len(paragraph.links)
+    text = name_tabs_without_keys(paragraph.text[:end])
+    pages: list[tuple[str, str]] = []
+    for url, note in zip(paragraph.links, paragraph.text[end:], strict=True):
+        if page := manual_page_name(url):
+            pages.append((page, f"manual/{page}.html{''.join(url.partition('#')[1:])}"))
+        else:
+            text.append(note)
+    yield CardParagraph(text, paragraph.marker, url=pages[0][1] if pages else "")
+    for page, url in pages[1:]:
+        yield CardParagraph([(f"Open the manual: {page.rpartition('/')[2]}", "")], url=url)
 
 
 def _load_completed_lessons(page: Page) -> CompletedLessons:

@@ -35,6 +35,8 @@ class Paragraph(NamedTuple):
     selected: bool = False
     answer: int = 0
     """The number of the answer that the paragraph offers, or 0."""
+    links: tuple[str, ...] = ()
+    """The URLs in the paragraph. The text ends with one span for each, which says how to open it."""
 
 
 KeyAndInstruction = tuple[str, str]
@@ -231,7 +233,7 @@ def _block_paragraphs(block: Block) -> Section:
         page = manual_page_name(url)
         text.append((f" ({PROGRAM} help {page})" if page else f" ({url})", "muted"))
     markers = {"item": "· ", "number": f"{block.number}. ", "quote": "│ "}
-    return [Paragraph(text, (markers.get(block.kind, ""), "accent"))]
+    return [Paragraph(text, (markers.get(block.kind, ""), "accent"), links=block.links)]
 
 
 def _to_styled_text(runs: Iterable[StyledRun]) -> StyledText:

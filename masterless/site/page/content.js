@@ -91,9 +91,21 @@ function showVerdict({ verdict, tone }) {
   region.textContent = verdict;
 }
 
-// Shows as much of the card as fits below the picture, from its first line.
+// Shows as much of the card as fits below the picture, from its first line. The headings of a question give way to its last answer.
 function revealCard() {
   for (const target of [element("card"), element("text").firstChild]) target?.scrollIntoView({ block: "nearest" });
+  const paragraph = element("text").querySelector("p");
+  if (!paragraph || !document.querySelector("[data-group=answers]")) return;
+  const { scroller, top } = readingArea();
+  const hidden = hiddenHeight();
+  if (hidden > 0 && hidden < paragraph.getBoundingClientRect().top - top) scroller.scrollBy(0, hidden + 1);
+}
+
+// Returns what scrolls the card, and the height on the screen at which its text disappears.
+function readingArea() {
+  const [panel, stage] = ["panel", "stage"].map((id) => element(id).getBoundingClientRect());
+  if (panel.left >= stage.right) return { scroller: element("panel"), top: panel.top };
+  return { scroller: window, top: Math.min(stage.bottom, stage.height) };
 }
 
 // Returns how many pixels of the card lie behind the dock, or of a verdict that the dock cuts.
@@ -114,11 +126,10 @@ function offerReadOn() {
 
 // Scrolls to the end of the text, but not past a line that the visitor hasn't seen.
 function readOn() {
-  const [panel, stage, button] = ["panel", "stage", "read-on"].map((id) => element(id).getBoundingClientRect());
-  const isBeside = panel.left >= stage.right;
-  const top = isBeside ? panel.top : Math.min(stage.bottom, stage.height);
+  const { scroller, top } = readingArea();
+  const button = element("read-on").getBoundingClientRect();
   const distance = Math.min(hiddenHeight() + HIDDEN_MIN_PX, Math.max(button.top - top, button.height));
-  (isBeside ? element("panel") : window).scrollBy(0, distance);
+  scroller.scrollBy(0, distance);
   offerReadOn();
 }
 

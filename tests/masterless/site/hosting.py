@@ -15,6 +15,8 @@ PREFIX: Final = "/courses/cs-101/"
 LIVE: Final = "document.body?.dataset.state === 'live'"
 SCREEN: Final = "document.querySelector('.xterm-rows').textContent.replaceAll('\\u00a0', ' ')"
 TEXT: Final = "document.getElementById('text').textContent"
+VERDICT: Final = "document.getElementById('verdict').textContent"
+NOTICE: Final = "document.getElementById('notice').textContent"
 PATIENCE_S: Final = 240.0
 """Timeout for each wait, in seconds. Pyodide normally starts in seconds, but takes much longer on a
 busy machine.

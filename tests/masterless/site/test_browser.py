@@ -31,14 +31,17 @@ from cluster.sim.simulator import START
 from cluster.values.fault_actions import parse_fault
 from masterless.cli.commands.learn import record_lessons_as_html
 from masterless.site import build
-from talk.learn.lesson import BUNDLED, Lesson
+from talk.learn.lesson import BUNDLED, Lesson, open_lessons
+from tests.masterless.site.challenges import SOLUTIONS, Student
 from tests.masterless.site.firefox import FIREFOX, firefox
 from tests.masterless.site.hosting import (
     LIVE,
+    NOTICE,
     PATIENCE_S,
     PREFIX,
     SCREEN,
     TEXT,
+    VERDICT,
     centre_of,
     click,
     run_command,
@@ -71,9 +74,7 @@ pytestmark = [
     pytest.mark.timeout(1_800),
 ]
 LAPTOP = (1366, 768)
-VERDICT = "document.getElementById('verdict').textContent"
 WARNING = "document.getElementById('warning').textContent"
-NOTICE = "document.getElementById('notice').textContent"
 DIAGRAM = "document.getElementById('diagram').textContent"
 MODE = "document.body.dataset.mode"
 SHADOW_ROOTS = "[...document.querySelectorAll('*')].flatMap((each) => each.shadowRoot ?? [])"
@@ -275,6 +276,8 @@ async def test_an_experiment_its_walk_and_a_lesson_keep_the_picture_in_view(
         for _ in range(stops):
             await wait_for(page, enabled_button("continue" if button == "skip" else button))
             await assert_in_view(page, "#stage", "#text h2", "#text p", "#dock")
+            if button == "continue":
+                await assert_in_view(page, "[data-button=skip]")
             if button == "replay":
                 await wait_for(page, f"{VERDICT}.includes('Recovery took')")
                 if size == PHONE:
@@ -524,97 +527,9 @@ async def test_two_tabs_keep_each_others_completed_lessons(host: Host) -> None:
     await wait_for(second, f"{LIVE} && {TEXT}.includes('completed 2 of')")
 
 
-async def write_through(page: Page, node: str) -> None:
-    await choose(page, f"select {node}")
-    before = await page.evaluate(NOTICE)
-    await tap(page, "write")
-    await wait_for(page, f"{NOTICE} !== {json.dumps(before)} && /^Wrote/.test({NOTICE})")
-
-
-async def read_until_solved(page: Page) -> None:
-    """Repeat a read, because the replicas may still be exchanging their values."""
-    async with asyncio.timeout(PATIENCE_S):
-        while "Solved" not in await page.evaluate(TEXT):
-            await tap(page, "read", unless=f"{TEXT}.includes('Solved')")
-            await wait_for(page, f"/Read via/.test({NOTICE}) || {TEXT}.includes('Solved')")
-            await asyncio.sleep(2)
-
-
-async def isolate(page: Page, node: str) -> None:
-    await choose(page, f"select {node}")
-    await tap(page, f"isolate {node}")
-    await wait_for(page, enabled_button("isolate", "Reconnect"))
-
-
-async def move_behind_split(page: Page, first: str, second: str) -> None:
-    await choose(page, f"select {first}")
-    await tap(page, f"move {first}")
-    await wait_for(page, enabled_button("move", "back"))
-    await choose(page, f"select {second}")
-    await tap(page, f"move {second}")
-
-
-async def solve_false_death(page: Page) -> None:
-    await assert_accessible(page)
-    await isolate(page, "n3")
-
-
-async def solve_unconfirmed_write(page: Page) -> None:
-    await tap(page, "step_mode")
-    await wait_for(page, enabled_button("run"))
-    await tap(page, "write")
-    waiting = "document.querySelector('[data-group=messages]')?.textContent"
-    while "→ client" not in (before := await wait_for(page, waiting)):
-        await tap(page, "deliver")
-        await wait_for(page, f"{waiting} !== {json.dumps(before)}")
-    await choose(page, "item", "→ client")
-    await tap(page, "drop")
-    await wait_for(page, f"!{enabled_button('item', '→ client')}")
-    await tap(page, "run")
-    await wait_for(page, f"{TEXT}.includes('✓') && !{enabled_button('run')}")
-    await read_until_solved(page)
-
-
-async def solve_lost_write(page: Page) -> None:
-    await move_behind_split(page, "n1", "n2")
-    await wait_for(page, f"/(two|2) masters/i.test({VERDICT})")
-    await write_through(page, "n3")
-    await tap(page, "undo", "Heal")
-
-
-async def solve_stale_quorum(page: Page) -> None:
-    await write_through(page, "n4")
-    await move_behind_split(page, "n1", "n3")
-    await wait_for(page, f"/n1\\W+(and )?n3/.test({VERDICT})")
-    await write_through(page, "n4")
-    await choose(page, "select n3")
-    await read_until_solved(page)
-
-
-async def solve_three_siblings(page: Page) -> None:
-    await tap(page, "menu quorums")
-    await tap(page, "quorum w=1")
-    await wait_for(page, enabled_button("menu quorums", "W=1"))
-    for node in ("n3", "n1"):
-        await isolate(page, node)
-    for node in ("n3", "n4", "n1"):
-        await write_through(page, node)
-    await tap(page, "undo", "Heal")
-    await wait_for(page, "document.querySelector('#verdict.good') !== null")
-    await read_until_solved(page)
-
-
-SOLUTIONS = {
-    11: solve_false_death,
-    12: solve_unconfirmed_write,
-    13: solve_lost_write,
-    14: solve_stale_quorum,
-    15: solve_three_siblings,
-}
-
-
-@pytest.mark.sweep
-async def test_all_challenges_are_solved_by_touch(host: Host) -> None:
+@pytest.mark.parametrize("pause_s", [0, 0.5, 3])
+async def test_all_challenges_are_solved_by_touch(host: Host, pause_s: float) -> None:
+    assert list(SOLUTIONS) == [each.number for each in open_lessons() if each.steps[0].hints]
     page = await host.browser.open(f"{host.url}#lessons", size=PHONE, phone=True)
     await wait_for(page, LIVE)
     for number, solve in SOLUTIONS.items():
@@ -623,9 +538,21 @@ async def test_all_challenges_are_solved_by_touch(host: Host) -> None:
         await assert_picture_is_legible(page)
         assert await page.evaluate(ACTIONS_ARE_IN_VIEW)
         assert await page.evaluate(GOAL_STAYS_VISIBLE)
-        await solve(page)
+        await solve(Student(page, pause_s))
         await wait_for(page, f"{TEXT}.includes('Solved')")
     assert_clean(page, host)
+
+
+async def test_a_phone_shows_all_answers_below_a_panel_and_legible_slides(host: Host) -> None:
+    page = await host.browser.open(f"{host.url}#lesson=5", size=PHONE, phone=True)
+    while "step 2 of" not in await wait_for(page, f"{LIVE} && {TEXT}"):
+        await tap_and_read(page, "next")
+    await page.until(f"['#text p', '[data-button=\"answer 2\"]'].every({IS_UNCOVERED})", 20)
+    await page.send("Page.navigate", url=f"{host.url}manual/handout.html")
+    text = "document.querySelector('figure text')"
+    size = f"parseFloat(getComputedStyle({text}).fontSize) * {text}.getScreenCTM().a"
+    assert await page.until(f"{text} && {size}", PATIENCE_S) >= 11
+    assert await page.evaluate("document.documentElement.scrollWidth") <= PHONE[0]
 
 
 async def test_the_manual_is_accessible(host: Host) -> None:

@@ -167,6 +167,21 @@ async def test_an_experiment_sees_its_kill_with_32_bit_sizes(monkeypatch) -> Non
         assert "n1 killed" in step.picture
 
 
+@pytest.mark.long
+async def test_an_experiment_names_the_key_and_the_node_that_replace_the_visitors() -> None:
+    async with visiting() as visit:
+        await visit.until(lambda: "saved" in visit.diagram)
+        await visit.press("write")
+        await visit.until(lambda: visit.status.notice.startswith("Wrote"))
+        await visit.press("select n3")
+        await visit.until(lambda: visit.offers("kill n3"))
+        first, second = await read_steps(visit, "kill", 2)
+        victim = visit.cluster.experiments.progress.run.victim
+        assert f"its own key (bag, not cart) and node ({victim}, not n3)" in str(first.card)
+        assert "its own" not in str(second.card)
+        assert all(colour in visit.status.instructions for colour in ("blue", "grey", "amber"))
+
+
 @pytest.mark.parametrize("button", ["skip", "dashboard"])
 async def test_leaving_an_experiment_releases_the_time_and_the_timers(button: str) -> None:
     async with visiting() as visit:

@@ -21,6 +21,7 @@ from masterless.site.manual import SCENARIO
 from masterless.site.tutorial import PageTutorial
 from talk.learn.card_text import _blocks_to_sections
 from talk.learn.lesson import open_lessons
+from talk.learn.state import LessonState, StepOutcome
 from tests.masterless.site.drawing import (
     assert_hint_precedes_value,
     drawn_arrows,
@@ -479,3 +480,18 @@ async def test_the_picture_names_a_wrong_clock() -> None:
         await show_result(visit, 4)
         await visit.until(lambda: drawn_client(visit.diagram) == ("read pizzas", "got 6"))
         assert ">n1 +1h<" in visit.diagram
+
+
+def test_a_lesson_links_to_the_manual_and_names_no_command() -> None:
+    urls = []
+    for lesson in open_lessons():
+        state = LessonState(lesson)
+        state.end_cluster_rebuild()
+        for index in range(len(lesson.steps)):
+            state.shown, state.outcomes[index] = index, StepOutcome()
+            for is_result in (False, True):
+                state.showing_result = is_result
+                paragraphs = tutorial._lesson_card(state).paragraphs
+                assert "demo.sh" not in str(paragraphs), lesson.number
+                urls += (each.url for each in paragraphs if each.url)
+    assert "manual/concepts/architectures.html#majority-consensus" in urls

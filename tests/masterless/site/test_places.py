@@ -16,6 +16,8 @@ from tests.masterless.site.drawing import drawn_values
 from tests.masterless.site.test_experiments import Shown, read_step, read_steps, turn_page
 from tests.masterless.site.visit import MILK, Visit, visiting
 from tests.masterless.site.visit import outside_a_browser as outside_a_browser
+from tui.explain.followed import followed_copies
+from tui.panels.ring.client import WAITING, client_box
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -107,6 +109,39 @@ async def test_a_step_survives_a_reload_the_list_and_the_dashboard() -> None:
         assert await read_step(reloaded) == step
         await reloaded.press("skip")
         await reloaded.until(lambda: reloaded.places == "{}")
+
+
+@pytest.mark.long
+async def test_the_picture_returns_to_the_step_unless_the_visitor_acted_in_the_dashboard() -> None:
+    async with visiting() as visit:
+        (step,) = await read_steps(visit, "kill", 1)
+        visit.send("button", "dashboard")
+        await visit.until(lambda: visit.offers("start n1"))
+        visit.send("button", "picture")
+        await visit.until(lambda: visit.status.picture == "diagram" and visit.status.groups)
+        assert visit.offers("continue")
+        assert await read_step(visit) == step
+        visit.send("button", "dashboard")
+        await visit.press("start n1")
+        await visit.until(lambda: not visit.offers("start n1"))
+        app = visit.cluster
+        visit.send("button", "picture")
+        await visit.until(lambda: visit.status.picture == "diagram")
+        assert visit.cluster is app
+
+
+@pytest.mark.long
+async def test_back_after_share_keeps_the_run() -> None:
+    async with visiting() as visit:
+        for button, mode in (("list", "list"), ("cluster", "cluster")):
+            visit.send("button", button)
+            await visit.until(lambda mode=mode: visit.status.mode == mode)
+        ((_, step),) = await share_steps(visit, "kill", 1)
+        app = visit.cluster
+        for mode in ("list", "cluster"):
+            visit.go_back()
+            await visit.until(lambda mode=mode: visit.status.mode == mode)
+        assert (await read_step(visit), visit.cluster) == (step, app)
 
 
 async def test_the_front_page_returns_to_the_step_that_a_receiver_has_reached() -> None:
@@ -221,7 +256,6 @@ async def test_the_return_to_a_step_shows_only_its_progress() -> None:
 async def test_a_pasted_link_opens_its_moment_but_back_keeps_the_run() -> None:
     async with visiting(f"{STORY}&at=8") as visit:
         link, app = await visit.share(), visit.cluster
-        visit.history[-1] = link
         await visit.press("skip replay")
         await visit.until(lambda: visit.offers("resume run"))
         visit.enter_address("lessons")
@@ -296,6 +330,15 @@ async def test_a_lesson_keeps_its_step_and_its_answers() -> None:
         visit.go_back()
         await visit.until(lambda: visit.status.picture != "terminal")
         assert visit.site.app.session.state is state
+        visit.send("button", "list")
+        await visit.until(lambda: visit.status.mode == "list")
+        first, *others = (button for group in visit.status.groups for button in group.buttons)
+        assert ["In progress" in each.detail for each in (first, *others)] == [
+            True,
+            *[False] * len(others),
+        ]
+        visit.go_back()
+        await visit.until(lambda: visit.status.mode == "tutorial")
         visit.send("button", "cluster")
         await visit.until(lambda: visit.offers("kill"))
         visit.go_back()
@@ -306,3 +349,30 @@ async def test_a_lesson_keeps_its_step_and_its_answers() -> None:
         assert reloaded.site.app.session.state.choices == choices
         await reloaded.press("restart")
         await reloaded.until(lambda: "step 1 " in reloaded.status.card.caption)
+
+
+@pytest.mark.long
+async def test_a_stage_shows_no_result_that_the_client_got_later() -> None:
+    actions = (
+        "4.2+writer+write",
+        "12+timers+hint-expiry,removal",
+        "12+kill+n1",
+        "12+writer+resume",
+        "12.34375+kill+n5",
+        "12.5625+put+n2+cart+v1",
+        "15.481075+start+n1",
+        "17.937275+start+n5",
+    )
+    link = "#rooms=0&answers_per_s=0&profile=interactive&partitions=8&at=24.8&until=24.8&stage=1"
+    async with visiting("&do=".join((link, *actions))) as visit:
+        await visit.until(lambda: visit.offers("next stage"))
+        results = []
+        while (scene := visit.cluster.displayed_scene()).walk is not None:
+            client, copies = client_box(scene), followed_copies(scene).nodes.values()
+            if "v1" in client.request:
+                results.append(client.result)
+                assert client.result != "saved" or any("v1" in copy.values for copy in copies)
+            card = str(visit.cluster.status(scene, []).card)
+            assert not ("called gossip" in card and "Gossip is" in card), "two definitions"
+            visit.cluster.press_button("next stage")
+    assert (results[0], results[-1]) == (WAITING, "saved")

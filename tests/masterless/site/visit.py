@@ -66,7 +66,7 @@ class Visit:
         elif message["type"] == "places":
             self.places = message["text"]
         elif message["type"] == "share":
-            self.shared = message["text"]
+            self.shared = self.history[-1] = message["text"]
         elif message["type"] == "warning":
             self.warning = message["text"]
         elif message["type"] == "location":

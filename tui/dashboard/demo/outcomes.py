@@ -210,7 +210,7 @@ SPLIT: Final = Outcome(
         "Network split: to a node, an unreachable peer looks like a crashed one.",
     ),
     term="Network split",
-    site_events="The key {at.key} has {at.replica_count} replicas (copies). No message crosses the red wall, so each side has declared the other side dead.",
+    site_events="The key {at.key} has {at.replica_count} replicas (copies). No message crosses the red wall, so each side has declared the other side dead. Amber slices have a replica that one side can't reach.",
 )
 SAVED_WITH_HINTS: Final = Outcome(
     headline="One side accepts {at.value}",
@@ -454,7 +454,7 @@ JOINED: Final = Outcome(
     term="Rebalancing",
     has_happened=lambda at: at.join is not None,
     site_events="Each slice of the ring is a partition of the keys, and {at.replica_count} nodes store a replica (a copy) of it. Of the {at.ring_replica_count} replicas, {at.moves}. They are circled in white.",
-    site_rule="Rebalancing: a new node takes its share of the replicas.",
+    site_rule="Rebalancing: a new node takes its share of the replicas, and their former nodes delete them.",
 )
 MOVED: Final = Outcome(
     headline="{at.unmoved_count} of {at.ring_replica_count} replicas stayed",
