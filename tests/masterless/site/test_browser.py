@@ -97,6 +97,7 @@ SHARED_WITH_THE_TERMINAL = {
     "masterless/__init__.py",
     "masterless/cli/commands/learn.py",
     "tui/app.py",
+    "tui/dashboard/app.py",
     "masterless/cli/argument_types.py",
     "masterless/cli/options.py",
     "cluster/observe/sources/http_keys.py",
