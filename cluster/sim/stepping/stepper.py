@@ -151,7 +151,7 @@ class Stepper:
         if len(names) < 2 or not names <= self._world.hosts.keys():
             raise StepRefusedError("probe needs two different nodes, as in probe n1 n2")
         if not self._world.host(command.sender).running:
-            raise StepRefusedError(f"{command.sender} is not running")
+            raise StepRefusedError(f"node {command.sender} is not running")
 
     def _run_until_probe(self, command: StepCommand) -> ActionSummary:
         world, started_at = self._world, self._world.now
