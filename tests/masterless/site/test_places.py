@@ -372,7 +372,16 @@ async def test_a_stage_shows_no_result_that_the_client_got_later() -> None:
             if "v1" in client.request:
                 results.append(client.result)
                 assert client.result != "saved" or any("v1" in copy.values for copy in copies)
-            card = str(visit.cluster.status(scene, []).card)
-            assert not ("called gossip" in card and "Gossip is" in card), "two definitions"
             visit.cluster.press_button("next stage")
     assert (results[0], results[-1]) == (WAITING, "saved")
+
+
+@pytest.mark.long
+async def test_the_rejoin_stage_defines_gossip_once() -> None:
+    story = f"{MILK}&answers_per_s=0&do=6+split+n1,n2&do=14+heal&at=18&until=18&stage=1"
+    async with visiting(story) as visit:
+        await visit.until(lambda: visit.offers("next stage"))
+        while "Rejoin" not in visit.status.card.caption:
+            await turn_page(visit, "next stage")
+        card = str(visit.status.card)
+    assert card.count("called gossip") + card.count("Gossip is") == 1
