@@ -96,7 +96,7 @@ class PageStatus(Struct, frozen=True):
 COLOUR_KEY: Final = (
     "A value is blue if it is the newest, and grey if it is outdated or its node is down. A hint is "
     "amber, and a concurrent value is violet. A slice of the ring turns amber or red while a "
-    "replica is down or cut off."
+    "replica is down or cut off, and grey if the selected node stores it."
 )
 BACK_TO_CLUSTER: Final = PageButton("cluster", "Back to the cluster")
 
