@@ -22,11 +22,17 @@ ROUND_US = 16 * SECOND
 
 
 def simulate(
-    facts_min: int, *, failures: bool = True, operations_per_s: float = 40.0, partitions: int = 64
+    facts_min: int,
+    *,
+    failures: bool = True,
+    operations_per_s: float = 40.0,
+    partitions: int = 64,
+    follows_key: bool = False,
 ) -> tuple[list[Fact], list[Fact]]:
     """Return the facts of the warm-up, and at least `facts_min` later facts.
 
-    With `failures`, n4 is killed two seconds into each round and restarted four seconds later.
+    With `failures`, n4 is killed two seconds into each round and restarted four seconds later. With
+    `follows_key`, the facts include the launch, at which the demo starts to follow its key.
     """
     setup = Setup(
         7,
@@ -45,7 +51,10 @@ def simulate(
         (before if answer.now - began <= WARM_UP_US else after).extend(answer.facts)
         return answer
 
-    now = began = session.handle_command(AdvanceTime(0, 0)).now
+    launch = session.handle_command(AdvanceTime(0, 0))
+    if follows_key:
+        before += launch.facts
+    now = began = launch.now
     down = False
     while len(after) < facts_min:
         in_round = (now - began - WARM_UP_US) % ROUND_US if now - began > WARM_UP_US else 0
