@@ -24,6 +24,7 @@ from cluster.observe.traces.sequence import (
 )
 from cluster.observe.traces.trace_index import TraceIndex
 from cluster.observe.view.key_operation import KeyOperation
+from cluster.util.memo import cached
 from cluster.values.key_names import is_about_key, key_label
 from cluster.values.members import NodeId
 from cluster.values.replicas import TOMBSTONE
@@ -53,6 +54,7 @@ def highlighted_key(scene: Scene) -> str:
     return scene.followed_key or scene.view.followed.key
 
 
+@cached()
 def followed_copies(scene: Scene) -> KeyCopies:
     """Return what each node stores for the highlighted key."""
     key, cards = highlighted_key(scene), scene.walk.cards if scene.walk is not None else None

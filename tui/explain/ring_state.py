@@ -24,7 +24,7 @@ from cluster.observe.state.nodes.agreement import MemberViews, member_agreement
 from cluster.observe.state.nodes.node_states import NodeState, node_states
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.node_labels import abbreviate_names, common_prefix_length
-from cluster.util.memo import IdentityCache
+from cluster.util.memo import IdentityCache, cached
 from cluster.util.text_width import clip, fitting_suffix, text_width
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
@@ -116,6 +116,7 @@ def _place_on_sides(membership: MemberViews, names: Collection[NodeId]) -> list[
     return [side for side in sides if side]
 
 
+@cached()
 def displayed_move(scene: Scene) -> RingDiff | None:
     """Return the recent change of the ring, if it has rebalanced the cluster."""
     table, assessment = ring_state(scene).table, assess(scene.view, scene.now)
@@ -156,6 +157,7 @@ def has_masters(scene: Scene) -> bool:
     )
 
 
+@cached()
 def highlighted_key_location(scene: Scene) -> PartitionLocation | None:
     """Return the partition and the replicas of the key that the user follows. Return None if there
     is no such key or no partition table.

@@ -20,6 +20,7 @@ To use a new kind of fact in incidents:
 from __future__ import annotations
 
 from collections.abc import Iterable
+from operator import is_
 from typing import Final, cast, get_args
 
 from msgspec import Struct, field
@@ -197,6 +198,8 @@ def _advance_open_incidents(
         if checked_members != log.weights:
             due = {incident.subject for incident in kept}
         kept = without_false_positives(kept, due, checked_members, cluster)
+    if len(kept) == len(incidents) and all(map(is_, kept, incidents)):
+        kept = incidents  # Callers skip their own work if they get the same object.
     return IncidentLog(
         kept[-INCIDENTS_MAX:], cluster, evaluated_at, frozenset(due_again), checked_members
     )

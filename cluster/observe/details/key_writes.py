@@ -13,6 +13,7 @@ from cluster.facts.node import OperationFinished
 from cluster.observe.details.key_detail import value_text
 from cluster.observe.traces.message_wording import WRITE_OUTCOMES, WriteOutcome
 from cluster.observe.view.followed_key import FollowedKey, TracedWrite, has_only_tombstones
+from cluster.util.memo import cached
 from cluster.util.printable import printable_text
 from cluster.values.members import NodeId
 from cluster.values.replicas import TOMBSTONE, ReplicaJson, SiblingJson
@@ -42,6 +43,7 @@ def version_id_of(version: SiblingJson) -> VersionId:
     return version.written_at, version.size
 
 
+@cached(entries_max=64)
 def unquoted_text(version: SiblingJson) -> str:
     """Return a version's value as printable text."""
     match version.kind:
@@ -65,6 +67,7 @@ def shown_versions(held: ReplicaJson) -> tuple[SiblingJson, ...]:
     return held.siblings
 
 
+@cached(entries_max=64)
 def record_values(held: ReplicaJson | None) -> tuple[str, ...]:
     """Return the value of each sibling as printable text, or their merge if the node reports one."""
     if held is None:

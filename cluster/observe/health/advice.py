@@ -18,6 +18,7 @@ from cluster.observe.health.rule import Advice
 from cluster.observe.state.assessment import assess
 from cluster.observe.state.system import engine_info
 from cluster.observe.view.model import ClusterView
+from cluster.util.memo import cached
 from cluster.values.observer.findings import Finding
 
 _MILDEST_RANKS: Final = {advice: RANKS[rule.name] for rule in RULES for advice in rule.advice}
@@ -29,7 +30,8 @@ def operator_advice(view: ClusterView, now: int) -> list[str]:
     return [action for step in advice_steps(view, now) for action in step.actions]
 
 
-def advice_steps(view: ClusterView, now: int) -> list[AdviceStep]:
+@cached()
+def advice_steps(view: ClusterView, now: int) -> Sequence[AdviceStep]:
     """Return the steps in the order of their findings, with warnings first and last resorts last.
 
     An external system has none, because its findings contain their next steps.

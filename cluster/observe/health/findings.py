@@ -437,6 +437,8 @@ def _representative(entry: Entry, entries: Sequence[Entry]) -> Entry:
         return entry
     unexplained, kinds = set(entry.finding.nodes), entry.kinds
     for other in entries:
+        if other.rule.explains is Symptom.NONE and not other.rule.replaces:
+            continue  # Most rules supersede nothing, and operations on flags are slow.
         is_replaced = other.rule.replaces and entry.is_among(other.rule.replaces)
         if not (is_replaced or kinds & other.rule.explains):
             continue

@@ -17,6 +17,7 @@ from cluster.observe.state.nodes.stability import instabilities
 from cluster.observe.state.sides import last_heal_at
 from cluster.observe.view.model import ClusterView, NodeView, OperationOutcomeCounts
 from cluster.util.grammar import joined
+from cluster.util.memo import cached
 from cluster.util.percentages import format_percent
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId
@@ -53,6 +54,7 @@ class MeasuredFailures(NamedTuple):
         return f"{share} of requests failed{place} in the last {span_s} s"
 
 
+@cached()
 def measured_failures(view: ClusterView, now: int) -> MeasuredFailures | None:
     """Return the current failures, or None if there are none.
 

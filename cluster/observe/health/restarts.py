@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Literal, NamedTuple
 
 from cluster.config import TimeUs
@@ -218,7 +218,7 @@ def reason_to_wait_for_evidence(view: ClusterView, now: int) -> str:
     return ""
 
 
-def _reason_to_wait_for_join(live: list[NodeView]) -> str:
+def _reason_to_wait_for_join(live: Sequence[NodeView]) -> str:
     """Describe a running node that no other member has admitted, or return an empty string."""
     for node in live:
         if node.awaits_seeds:

@@ -14,6 +14,7 @@ system has its own rules, so only its adapter can report an outage.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final
 
@@ -61,7 +62,7 @@ from cluster.observe.state.system import engine_info, is_inspected
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.observe.view.own_writes import OwnWrite, unrepaired_losses
 from cluster.protocol.store.access import Partitions
-from cluster.util.memo import IdentityCache
+from cluster.util.memo import IdentityCache, cached
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId, natural_sort_key
 from cluster.values.snapshot import RingTable
@@ -116,6 +117,8 @@ class Assessment(Struct, frozen=True, kw_only=True):
     view: ClusterView
     now: int
     membership: MemberViews
+    live_nodes: Sequence[NodeView]
+    """The nodes that are running and have reported recently."""
     architecture: ArchitectureName
     is_external: bool
     write_quorum: int
@@ -187,11 +190,6 @@ class Assessment(Struct, frozen=True, kw_only=True):
     def is_calm(self) -> bool:
         """Whether no split, failure or recovery is in progress."""
         return not self.open_incidents and not self.is_split
-
-    @property
-    def live_nodes(self) -> list[NodeView]:
-        """The nodes that are running and have reported recently."""
-        return [self.view.nodes[name] for name in self.membership.observers]
 
     @property
     def has_fixed_master(self) -> bool:
@@ -288,15 +286,9 @@ class Assessment(Struct, frozen=True, kw_only=True):
         return None
 
 
-_ASSESSMENTS: Final = IdentityCache[Assessment](8)
-
-
+@cached()
 def assess(view: ClusterView, now: int) -> Assessment:
-    """Return the assessment of a view at time `now`. It is computed once."""
-    return _ASSESSMENTS.get(view, now, lambda: _assess(view, now))
-
-
-def _assess(view: ClusterView, now: int) -> Assessment:
+    """Return the assessment of a view at time `now`."""
     membership = member_agreement(view, now)
     architecture = architecture_of(view)
     ring = most_common_ring(view.nodes, now)
@@ -355,6 +347,7 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         view=view,
         now=now,
         membership=membership,
+        live_nodes=live,
         architecture=architecture,
         is_external=is_external,
         write_quorum=write_quorum,

@@ -7,6 +7,7 @@ Stages can overlap, and a later stage can finish before an earlier one, except t
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import takewhile
 from typing import Final
 
@@ -29,7 +30,7 @@ from cluster.observe.state.requirements import outdated_replicas
 from cluster.observe.state.system import detected_before_first_poll, engine_info
 from cluster.observe.view.episodes.model import START, episode_id_of
 from cluster.observe.view.model import ClusterView
-from cluster.util.memo import IdentityCache
+from cluster.util.memo import IdentityCache, cached
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ReportedFigure
 
@@ -77,14 +78,14 @@ class IncidentAccount(Incident, frozen=True, kw_only=True):
 
 
 _DECLARED: Final = IdentityCache[dict[NodeId, int]](8)
-_OF_VIEW: Final = IdentityCache[tuple[IncidentAccount, ...]](8)
 _FINISHED: Final = IdentityCache[IncidentAccount](4 * INCIDENTS_MAX)
 _UNCHANGED: Final = IdentityCache[IncidentAccount](4 * INCIDENTS_MAX)
 
 
+@cached()
 def incident_accounts(view: ClusterView, now: int) -> tuple[IncidentAccount, ...]:
-    """Return the accounts of a view's incidents, oldest first. They are derived once."""
-    return _OF_VIEW.get(view, now, lambda: tuple(_account(view, now, i) for i in view.incidents))
+    """Return the accounts of a view's incidents, oldest first."""
+    return tuple(_account(view, now, i) for i in view.incidents)
 
 
 def account_of(view: ClusterView, now: int, incident: Incident) -> IncidentAccount:
@@ -97,7 +98,8 @@ def account_of(view: ClusterView, now: int, incident: Incident) -> IncidentAccou
     return _account(view, now, incident)
 
 
-def unresolved_incidents(view: ClusterView, now: int) -> list[IncidentAccount]:
+@cached()
+def unresolved_incidents(view: ClusterView, now: int) -> Sequence[IncidentAccount]:
     """Return the open incidents, and those whose node the ring has replaced. The stages of such an
     incident have ended, but the cluster stays degraded until the node returns or is forgotten.
     """

@@ -11,6 +11,7 @@ from cluster.observe.state.nodes.diagnoses import diagnose_nodes
 from cluster.observe.state.nodes.service import has_wrong_options
 from cluster.observe.view.episodes.model import MasterRole
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.util.memo import cached
 from cluster.values.members import NOBODY, MemberState, NodeId
 
 Mastership = Literal["acting", "silent", ""]
@@ -20,6 +21,7 @@ it resumes.
 """
 
 
+@cached()
 def architecture_of(view: ClusterView) -> ArchitectureName:
     """Return the architecture that most nodes in service report. In a tie, one with a master wins."""
     serving = [node for node in view.nodes.values() if not has_wrong_options(node)]

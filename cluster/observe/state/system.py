@@ -11,6 +11,7 @@ from typing import Final, Literal
 from cluster.analysis.incidents.model import Incident
 from cluster.config import TimeUs
 from cluster.observe.view.model import ClusterView, NodeView
+from cluster.util.memo import cached
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import EngineInfo, ReportedFigure, SystemTraits
 
@@ -50,6 +51,7 @@ def traits_of(nodes: Mapping[NodeId, NodeView]) -> SystemTraits:
     return engine.traits or _DEFAULT_TRAITS
 
 
+@cached()
 def is_inspected(view: ClusterView) -> bool:
     """Return whether masterless nodes are observed from outside their demo, simulation or talk. The
     launcher of such nodes reports their processes, and no operator repairs them.

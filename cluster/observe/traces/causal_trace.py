@@ -32,7 +32,7 @@ from cluster.facts.node import (
 from cluster.observe.traces.trace_index import TraceIndex, suspected_member
 from cluster.observe.view.message_rates import message_family_of
 from cluster.observe.wording.key_operations import without_outcome
-from cluster.util.memo import IdentityCache
+from cluster.util.memo import IdentityCache, cached
 from cluster.values.key_names import KeyName, is_about_key, key_label
 from cluster.values.members import MemberState, NodeId
 
@@ -460,6 +460,7 @@ def operation_kind(trace: CausalTrace) -> str:
     return request.kind if isinstance(request, OperationStarted) else ""
 
 
+@cached()
 def operation_result(trace: CausalTrace) -> OperationFinished | None:
     """Return the result of a traced operation, as reported by the node that received the request.
     Return None if there is no result yet.

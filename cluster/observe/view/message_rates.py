@@ -7,6 +7,7 @@ from typing import Final, Literal
 
 from cluster.observe.view.model import Sample
 from cluster.observe.view.series import per_second
+from cluster.util.memo import cached
 
 MessageFamily = Literal["probe", "gossip", "data", "repair"]
 FAMILIES: Final[tuple[MessageFamily, ...]] = ("probe", "gossip", "data", "repair")
@@ -47,9 +48,16 @@ def message_family_of(kind: str) -> MessageFamily:
     return _FAMILY.get(kind, "data")
 
 
+@cached(entries_max=128)
+def _sent_by_family(sample: Sample) -> dict[MessageFamily, int]:
+    totals = dict.fromkeys(FAMILIES, 0)
+    for kind, count in sample.sent.items():
+        totals[message_family_of(kind)] += count
+    return totals
+
+
 def _sent_per_second(family: MessageFamily, sample: Sample) -> float:
-    counts = (count for kind, count in sample.sent.items() if message_family_of(kind) == family)
-    return per_second(sample, sum(counts))
+    return per_second(sample, _sent_by_family(sample)[family])
 
 
 FAMILY_RATES: Final = {family: partial(_sent_per_second, family) for family in FAMILIES}

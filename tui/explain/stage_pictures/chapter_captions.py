@@ -17,6 +17,7 @@ from cluster.observe.state.nodes.liveness import has_returned
 from cluster.observe.state.nodes.stability import is_mere_suspicion, is_symptom
 from cluster.observe.view.episodes.model import EpisodeId
 from cluster.observe.view.model import ClusterView
+from cluster.util.memo import cached
 from cluster.values.faults import IMPAIRING
 from tui.explain.caption.faults import (
     DRAIN_RULE,
@@ -44,6 +45,7 @@ _RESULT_WAIT_US: Final = 3 * SECOND
 """Longest time after a return for which the caption's first line waits for the followed key."""
 
 
+@cached(by_identity=3)
 def chapter_caption(
     view: ClusterView, kind: ChapterKind, source: IncidentAccount | EpisodeId
 ) -> Caption:

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from cluster.analysis.incidents.model import StageName
 from cluster.observe.details.short_values import shortened
 from cluster.observe.view.episodes.model import EARLY_RETURN_US, KeyArrival, KeyHint
+from cluster.util.memo import cached
 from cluster.values.key_names import escape_key
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.replicas import ArrivalKind
@@ -93,6 +94,7 @@ def key_repairs(stage: StageContext) -> KeyRepairs:
     return KeyRepairs(sorted(known, key=lambda each: each.at), unexplained)
 
 
+@cached()
 def repair_after_return(stage: StageContext) -> KeyRepair | None:
     """Return the repair that has brought a returned node up to date, in whichever stage."""
     repairs = (key_repairs(stage.other(name)).example for name in ("returned", "trees clean"))

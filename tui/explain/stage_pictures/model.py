@@ -24,6 +24,7 @@ from cluster.observe.view.episodes.model import (
     episode_id_of,
 )
 from cluster.observe.view.model import ClusterView
+from cluster.util.memo import cached
 from cluster.values.members import NodeId
 from tui.explain.caption.moment import Caption
 from tui.explain.meaning import Meaning
@@ -185,6 +186,7 @@ class StageContext(NamedTuple):
         return list(latest.values())
 
 
+@cached(by_identity=2)
 def stage_of(view: ClusterView, incident: IncidentAccount, name: StageName) -> StageContext:
     """Return the input of a stage's picture for the view's followed key."""
     episode_id = episode_id_of(incident)

@@ -12,6 +12,7 @@ from cluster.observe.state.requirements import outdated_replicas
 from cluster.observe.state.system import unready_nodes
 from cluster.observe.view.ring_shares import format_ring_share, percent_of_ring
 from cluster.util.glyphs import SETS
+from cluster.util.memo import cached
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.explain.ring_state import ring_state
@@ -33,6 +34,7 @@ FAILING_ARC: Final = Arc("muted", "half")
 FAILING_LABEL: Final = "up, but can fail"
 
 
+@cached()
 def lagging_nodes(scene: Scene) -> frozenset[NodeId]:
     """Return the running nodes whose replicas are outdated or not ready."""
     missing_writes = assess(scene.view, scene.now).missing_writes

@@ -23,7 +23,7 @@ from cluster.observe.state.system import engine_info, unready_nodes
 from cluster.observe.view.ring_shares import format_ring_share, percent_of_ring
 from cluster.util.glyphs import SETS
 from cluster.util.grammar import counted, joined
-from cluster.util.memo import IdentityCache
+from cluster.util.memo import IdentityCache, cached
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.frame import CellStyle, ColourRole
@@ -371,6 +371,7 @@ def needs_monochrome(scene: Scene) -> bool:
     return not scene.colour or scene.glyphs == "ascii"
 
 
+@cached()
 def failed_nodes(scene: Scene) -> frozenset[NodeId]:
     """Return the nodes that the picture draws as down, even while their peers only suspect them."""
     return frozenset(

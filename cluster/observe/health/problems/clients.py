@@ -29,7 +29,7 @@ from cluster.observe.state.nodes.request_failures import member_failures
 from cluster.observe.state.nodes.service import has_wrong_options, is_waiting_to_join
 from cluster.observe.state.system import is_inspected
 from cluster.util.grammar import counted, joined, singular_or_plural
-from cluster.util.memo import IdentityCache
+from cluster.util.memo import cached
 from cluster.util.percentages import format_percent
 from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
@@ -95,7 +95,6 @@ UNKNOWN_EFFECT: Final = ClientEffect("unknown")
 _SOME_WRITES_FAIL: Final = "Some writes fail"
 _WRITES_CAN_FAIL: Final = "Writes can fail"
 _MISSING_KEYS_FAIL: Final = ", but some reads of missing keys fail"
-_EFFECTS: Final = IdentityCache[ClientEffect](8)
 _RATE_CODES: Final = {"some-fail": "few-answered", "some-nodes-fail": "client-answers"}
 """The effects that don't say how many requests fail, and the codes of the findings that do."""
 
@@ -118,9 +117,10 @@ def check_client_effect(assessment: Assessment) -> Iterator[Finding]:
         yield info_finding(_RATE_CODES[effect.kind], str(failures), short)
 
 
+@cached()
 def client_effect(assessment: Assessment) -> ClientEffect:
     """Return whether requests work. Only its adapter can say that of an external system."""
-    return _EFFECTS.get(assessment, None, lambda: _decide_effect(assessment, _Evidence()))
+    return _decide_effect(assessment, _Evidence())
 
 
 def effect_with_other_quorums(assessment: Assessment, default: Assessment) -> ClientEffect:

@@ -30,7 +30,7 @@ from cluster.observe.view.model import ClusterView
 from cluster.observe.view.rooms import RoomInstance, RoomsRecovery, RoomView
 from cluster.observe.wording.event_log import recovery_time_text
 from cluster.util.grammar import counted, joined
-from cluster.util.memo import IdentityCache
+from cluster.util.memo import cached
 from cluster.util.quantities import duration
 from cluster.values.members import NodeId
 from cluster.values.observer.findings import Finding
@@ -96,17 +96,11 @@ class RoomsHealth(Struct, frozen=True):
         return not (self.duplicated or self.failed or self.waiting)
 
 
-_CHECK_CACHE: Final = IdentityCache[RoomsHealth](8)
-
-
+@cached()
 def check_rooms(view: ClusterView, now: int) -> RoomsHealth:
     """Check that every room runs exactly once. The result is cached, because each frame needs it
     several times.
     """
-    return _CHECK_CACHE.get(view, now, lambda: _check_all_rooms(view, now))
-
-
-def _check_all_rooms(view: ClusterView, now: int) -> RoomsHealth:
     rooms = view.rooms
     alive = room_host_liveness(view, now, member_agreement(view, now))
     down = {name for name, counts in alive.items() if rooms.instance_counts[name] and not counts}

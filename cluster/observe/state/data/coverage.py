@@ -32,16 +32,18 @@ def most_common_ring(nodes: Mapping[NodeId, NodeView], now: int) -> RingTable | 
     If no such node has a ring, all known nodes are counted. In a tie, the ring with more members is
     chosen.
     """
-    live = [
+    known = [n.ring for n in nodes.values() if n.ring is not None]
+    if not known:
+        return None
+    live = (
         n.ring
         for n in nodes.values()
         if n.ring is not None and not has_wrong_options(n) and is_live(n, now)
-    ]
-    rings = live or [n.ring for n in nodes.values() if n.ring is not None]
-    if not rings:
-        return None
-    if all(ring.digest == rings[0].digest for ring in rings):
-        return rings[0]  # This is the usual case, and each frame needs the ring many times.
+    )
+    if len({ring.digest for ring in known}) == 1:
+        # This is the usual case, and each frame needs the ring many times.
+        return next(live, known[0])
+    rings = list(live) or known
     votes = Counter(ring.digest for ring in rings)
     return max(rings, key=lambda ring: (votes[ring.digest], len(ring.members), ring.digest))
 

@@ -30,7 +30,7 @@ from cluster.analysis.incidents.sides import (
 )
 from cluster.config import DEMO, TimeUs
 from cluster.observe.view.model import Belief, ClusterView, NodeView
-from cluster.util.memo import IdentityCache
+from cluster.util.memo import IdentityCache, cached
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId
 
@@ -183,17 +183,13 @@ class MemberViews(Struct, frozen=True):
 DEAD: Final = MemberState.DEAD
 SUSPECT: Final = MemberState.SUSPECT
 REMOVED: Final = MemberState.REMOVED
-_AGREEMENT_CACHE: Final = IdentityCache[MemberViews](8)
 _OPINIONS_CACHE: Final = IdentityCache[dict[NodeId, OpinionsAboutNode]](4)
 
 
+@cached()
 def member_agreement(view: ClusterView, now: int) -> MemberViews:
-    """Compare the membership views of all nodes. The result is cached, because each frame needs it
-    many times.
-    """
-    return _AGREEMENT_CACHE.get(
-        view, now, lambda: compare_member_lists(view.nodes, now, view.incident_log)
-    )
+    """Compare the membership views of all nodes."""
+    return compare_member_lists(view.nodes, now, view.incident_log)
 
 
 def is_live(node: NodeView, now: int) -> bool:

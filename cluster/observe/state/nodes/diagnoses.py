@@ -18,7 +18,7 @@ from cluster.observe.state.system import engine_info, is_inspected
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.protocol.node_problems import is_disk_hung
 from cluster.runtime.http_api.http_client import HANGS, REFUSES
-from cluster.util.memo import IdentityCache
+from cluster.util.memo import cached
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RECENT_US
 
@@ -49,12 +49,24 @@ RETURNED_EMPTY_US: Final = 3_600_000_000
 """Microseconds after its start for which a node counts as having returned without its data."""
 REPROBE_US: Final = 6 * SECOND
 """Microseconds after a node's return within which a dashboard probes its HTTP API again."""
-_DIAGNOSES: Final = IdentityCache[dict[NodeId, Diagnosis]](8)
 
 
+@cached()
 def diagnose_nodes(view: ClusterView, now: int) -> dict[NodeId, Diagnosis]:
     """Return each node's condition. An external system has none. Don't modify the cached result."""
-    return _DIAGNOSES.get(view, now, lambda: _diagnose_nodes(view, now))
+    if engine_info(view) is not None:
+        return dict.fromkeys(view.nodes, "")
+    membership = member_agreement(view, now)
+    diagnoses: dict[NodeId, Diagnosis] = {}
+    for name, node in view.nodes.items():
+        match liveness(view, name, now):
+            case "running":
+                diagnoses[name] = _diagnose_report(view, node, now)
+            case "stopped":
+                diagnoses[name] = "stopped"
+            case "unread":
+                diagnoses[name] = _diagnose_absence(view, node, membership)
+    return diagnoses
 
 
 def delayed_nodes(view: ClusterView) -> set[NodeId]:
@@ -120,22 +132,6 @@ def passing_suspects(view: ClusterView, now: int) -> set[NodeId]:
         for name in membership.suspicions
         if all(is_explained(name, each) for each in membership.observers if each != name)
     }
-
-
-def _diagnose_nodes(view: ClusterView, now: int) -> dict[NodeId, Diagnosis]:
-    if engine_info(view) is not None:
-        return dict.fromkeys(view.nodes, "")
-    membership = member_agreement(view, now)
-    diagnoses: dict[NodeId, Diagnosis] = {}
-    for name, node in view.nodes.items():
-        match liveness(view, name, now):
-            case "running":
-                diagnoses[name] = _diagnose_report(view, node, now)
-            case "stopped":
-                diagnoses[name] = "stopped"
-            case "unread":
-                diagnoses[name] = _diagnose_absence(view, node, membership)
-    return diagnoses
 
 
 def _diagnose_absence(view: ClusterView, node: NodeView, membership: MemberViews) -> Diagnosis:

@@ -84,8 +84,9 @@ def is_kept_waiting(view: ClusterView, node: NodeView, now: int) -> bool:
     """Return whether an empty node waits for its cluster. Under a launcher, which starts the awaited
     nodes too, the first seconds of the wait are part of the start.
     """
-    is_starting = not is_inspected(view) and now - node.started_at < COMING_US
-    return is_waiting_to_join(node) and not is_starting
+    if not is_waiting_to_join(node):
+        return False
+    return is_inspected(view) or now - node.started_at >= COMING_US
 
 
 def are_stopped(view: ClusterView, names: Iterable[NodeId], now: int) -> bool:

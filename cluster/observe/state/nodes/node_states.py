@@ -30,7 +30,7 @@ from cluster.observe.state.system import causes_by_node, dead_node_label, traits
 from cluster.observe.view.model import ClusterView, NodeView
 from cluster.runtime.http_api.http_client import HANGS
 from cluster.util.glyphs import SETS, GlyphSet
-from cluster.util.memo import IdentityCache
+from cluster.util.memo import cached
 from cluster.values.members import STOPPED, MemberState, NodeId
 from cluster.values.observer.evidence import Replica
 
@@ -224,19 +224,13 @@ def state_predicate(label: str, *, many: bool = False) -> str:
     return f"{several if many else one} {label}"
 
 
-_STATES: Final = IdentityCache[dict[NodeId, NodeState]](8)
-
-
 def node_state(view: ClusterView, name: NodeId, now: int) -> NodeState:
     return node_states(view, now)[name]
 
 
+@cached()
 def node_states(view: ClusterView, now: int) -> dict[NodeId, NodeState]:
     """Return the state of every node, in the order of the view. Don't modify the cached result."""
-    return _STATES.get(view, now, lambda: _decide_states(view, now))
-
-
-def _decide_states(view: ClusterView, now: int) -> dict[NodeId, NodeState]:
     membership = member_agreement(view, now)
     unready, outdated = unready_nodes(view), outdated_replicas(view)
     idle, traits = out_of_service_nodes(view), traits_of(view.nodes)
