@@ -27,7 +27,7 @@ kind of repair is therefore the same step, sending a state to an owner, with a d
 Discarding data is the only step that a merge can't undo, so it needs confirmation. A node deletes a
 replica that it doesn't own only after every owner has the data (`misplaced`). It removes the marker
 of a deleted key only after every member has confirmed the delete (`tombstones`). If a transfer
-might have missed a write, the cluster records the loss (`losses`, `unread_holders`,
+might have missed a write, the cluster records the loss (`losses`, `loss_index`, `unread_holders`,
 `corrupt_copies`). A node that stops keeps its partitions (`stop`).
 
 `policy` and `conditions` connect the store to the architectures that have a master. `listing` serves

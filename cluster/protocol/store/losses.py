@@ -37,8 +37,9 @@ from msgspec.structs import replace
 from cluster.config import MS
 from cluster.protocol.membership.membership import Membership
 from cluster.protocol.outbox import Outbox
+from cluster.protocol.store.loss_index import LossIndex, sort_key
 from cluster.protocol.store.placement import Placement
-from cluster.values.losses import LOSSES_MAX, DiskId, DiskIds, Loss, awaited_members, merge_losses
+from cluster.values.losses import LOSSES_MAX, DiskId, DiskIds, Loss, merge_losses
 from cluster.values.members import NodeId, natural_sort_key
 from cluster.values.snapshot import LossState, LostPartitions
 
@@ -56,6 +57,7 @@ class Losses:
         self._members = members
         self._placement = placement
         self._by_partition: dict[int, dict[DiskIds, Loss]] = {}
+        self._index = LossIndex()
         self.records: tuple[Loss, ...] = ()
         """All open and closed records, in an order that is the same on every node."""
         self._closed_here: set[tuple[int, DiskIds]] = set()
@@ -86,12 +88,9 @@ class Losses:
             return False
         return any(loss.is_open for loss in self.of(partition))
 
-    def _open_losses(self) -> list[Loss]:
-        return [loss for loss in self.records if loss.is_open]
-
     def awaits_data_of(self, name: NodeId) -> bool:
         """Return whether missing data might be on a current or an earlier disk of a member."""
-        return name in awaited_members(self.records)
+        return any(member == name for member, _ in self._index.missing_disks())
 
     def is_erased(self, holder: DiskId) -> bool:
         """Return whether a disk's member has returned without it, and without handing it over."""
@@ -133,10 +132,10 @@ class Losses:
 
     def status_rows(self) -> tuple[LostPartitions, ...]:
         """Return the open losses, grouped by their holders and state."""
-        groups: dict[LostPartitions, set[int]] = {}
-        for loss in self._open_losses():
-            groups.setdefault(self._describe(loss), set()).add(loss.partition)
-        return tuple(replace(row, partitions=tuple(sorted(p))) for row, p in groups.items())
+        rows: dict[LostPartitions, set[int]] = {}
+        for first, group in self._index.open_groups():
+            rows.setdefault(self._describe(first), set()).update(group)
+        return tuple(replace(row, partitions=tuple(sorted(p))) for row, p in rows.items())
 
     def _describe(self, loss: Loss) -> LostPartitions:
         """Return the status row of a loss, without its partition."""
@@ -223,8 +222,8 @@ class Losses:
         the unreplicated writes on the disks in `former_masters`.
         """
         refilled: list[Loss] = []
-        for loss in self._open_losses():
-            if not former_masters.isdisjoint(loss.holders):
+        for loss in self.records:
+            if not loss.is_open or not former_masters.isdisjoint(loss.holders):
                 continue
             member_records = [self._members.records.get(name) for name, _ in loss.holders]
             if all(
@@ -265,12 +264,14 @@ class Losses:
         quorum = self._out.config.data.write_quorum
         if quorum == 1 or not self._placement.uses_fallbacks:
             return
-        missing = {disk for loss in self._open_losses() for disk in loss.outstanding}
+        missing = self._index.missing_disks()
         erased = self.without_replacements(set(filter(self.is_erased, missing)))
         needed = len(erased) - quorum + 1
         if needed < 1:
             return
         holders = tuple(sorted(erased))
+        if self._index.count_open_or_accepted(holders) == self._placement.ring.partitions:
+            return
         losses: list[Loss] = []
         for partition in range(self._placement.ring.partitions):
             known = self._find(partition, holders)
@@ -288,12 +289,9 @@ class Losses:
         for loss in losses:
             if loss.partition < self._placement.ring.partitions:
                 self._merge_record(loss)
-        merged = [loss for known in self._by_partition.values() for loss in known.values()]
-        merged.sort(key=lambda loss: (not loss.is_open, loss.partition, loss.holders))
-        for loss in merged[LOSSES_MAX:]:
-            del self._by_partition[loss.partition][loss.holders]
-            self._closed_here.discard((loss.partition, loss.holders))
-        records = tuple(merged[:LOSSES_MAX])
+        for loss in self._index.ordered[LOSSES_MAX:]:
+            self._discard(loss.partition, loss.holders)
+        records = tuple(self._index.ordered)
         if records != self.records:
             self.records = records
             self._must_save = True
@@ -302,15 +300,24 @@ class Losses:
     def _merge_record(self, loss: Loss) -> None:
         known = self._by_partition.setdefault(loss.partition, {})
         earlier = known.get(loss.holders)
+        if loss == earlier:
+            return
         if loss.is_open and (earlier is None or earlier.serial < loss.serial):
             self._opened_at = self._out.now
-        known[loss.holders] = merge_losses(earlier or loss, loss)
-        if earlier is not None and earlier.is_open and not known[loss.holders].is_open:
+        merged = known[loss.holders] = merge_losses(earlier or loss, loss)
+        if earlier is not None:
+            self._index.remove(earlier)
+        self._index.add(merged)
+        if earlier is not None and earlier.is_open and not merged.is_open:
             self._closed_here.add((loss.partition, loss.holders))
         closed = sorted((each.serial, each.holders) for each in known.values() if not each.is_open)
         for _, holders in closed[:-CLOSED_PER_PARTITION_MAX]:
             if (loss.partition, holders) not in self._closed_here:
-                del known[holders]
+                self._discard(loss.partition, holders)
+
+    def _discard(self, partition: int, holders: DiskIds) -> None:
+        self._index.remove(self._by_partition[partition].pop(holders))
+        self._closed_here.discard((partition, holders))
 
     def _publish(self, losses: list[Loss]) -> None:
         """Apply changes that this node has made, and send them to the other members soon."""
@@ -328,7 +335,7 @@ class Losses:
     def tick(self) -> None:
         """Close the losses that have ended, and then save and announce all changes."""
         changes: list[Loss] = []
-        for loss in self._open_losses():
+        for loss in self._losses_that_can_change():
             outstanding = loss.outstanding
             if returned := tuple(disk for disk in outstanding if self._has_returned(loss, disk)):
                 changes.append(replace(loss, returned=returned))
@@ -342,13 +349,28 @@ class Losses:
         if self._must_announce:
             self.announce()
         self._must_save = self._must_announce = self._tick_scheduled = False
-        if self._open_losses():
+        if self._index.open_groups():
             self._schedule_tick()
+
+    def _losses_that_can_change(self) -> list[Loss]:
+        """Return the open losses that `tick` has to check. Only the return of this node's own data
+        depends on the partition, so one record otherwise decides for its whole group.
+        """
+        own_disk = self._out.name, self._members.own_record.disk
+        losses: list[Loss] = []
+        for first, group in self._index.open_groups():
+            outstanding = first.outstanding
+            if (
+                own_disk in outstanding
+                or any(self._has_returned(first, disk) for disk in outstanding)
+                or self._is_given_up(first)
+            ):
+                losses += group.values()
+        return sorted(losses, key=sort_key)
 
     def _remember_awaited_disks(self) -> None:
         """Keep the replaced disks of the open losses acceptable after a restart of all nodes."""
-        awaited = {disk for loss in self._open_losses() for disk in loss.outstanding}
-        for name, disk in sorted(awaited):
+        for name, disk in sorted(self._index.missing_disks()):
             member_record = self._members.records.get(name)
             if member_record is not None and name != self._out.name:
                 self._must_save |= self._members.replaced.remember_awaited_disk(member_record, disk)
