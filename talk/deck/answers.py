@@ -6,6 +6,7 @@ A prepared answer is a question slide, an appendix slide, or a main slide that h
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from talk.deck.model import Deck, Slide, is_in_main_sequence
@@ -57,17 +58,32 @@ class _Match(NamedTuple):
     is_main_slide: bool
 
 
+class _SearchedFields(NamedTuple):
+    """The texts of a slide that a search reads, with the most important one first."""
+
+    keywords: str
+    title: str
+    subtitle: str
+
+
 def _match(slide: Slide, text: str) -> _Match:
-    words, keywords = _topic_words(text), slide.keywords.split(",")
-    ranks = [rank for word in words if (rank := _rank(slide, word)) is not None]
-    phrases = (*keywords, slide_title(slide), slide.subtitle)
+    fields = _SearchedFields(slide.keywords, slide_title(slide), slide.subtitle)
+    return _match_fields(fields, text, is_main_slide=is_in_main_sequence(slide))
+
+
+@lru_cache(maxsize=1_024)
+def _match_fields(fields: _SearchedFields, text: str, *, is_main_slide: bool) -> _Match:
+    """Compare a slide with a search. The result is cached, because each frame repeats the search."""
+    words, keywords = _topic_words(text), fields.keywords.split(",")
+    ranks = [rank for word in words if (rank := _rank(fields, word)) is not None]
+    phrases = (*keywords, fields.title, fields.subtitle)
     return _Match(
         missing_words=len(words) - len(ranks),
         lacks_exact_keyword=words not in map(_topic_words, keywords),
         is_scattered=not any(_has_words(phrase, words) for phrase in phrases),
         field_sum=sum(field for field, _ in ranks),
         position_sum=sum(position for _, position in ranks),
-        is_main_slide=is_in_main_sequence(slide),
+        is_main_slide=is_main_slide,
     )
 
 
@@ -89,9 +105,9 @@ def _is_prepared_answer(slide: Slide) -> bool:
     return bool(slide.question or slide.appendix or slide.keywords) and not slide.skipped
 
 
-def _rank(slide: Slide, typed: str) -> tuple[int, int] | None:
+def _rank(fields: _SearchedFields, typed: str) -> tuple[int, int] | None:
     """Return the first field of a slide that has a typed word, and the word's position in it."""
-    for field, text in enumerate((slide.keywords, slide_title(slide), slide.subtitle)):
+    for field, text in enumerate(fields):
         if (position := _position(text, typed)) is not None:
             return field, position
     return None

@@ -120,3 +120,10 @@ async def test_search_without_a_match_stays_open_until_escape() -> None:
         await stage.press("escape")
         assert stage.app.slide_scene().questions is None
         assert stage.talk.director.place == 0
+
+
+def test_a_repeated_search_reads_no_slide_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    search = QuestionInput("why a pause")
+    listed = search.listed_answers(DECK)
+    monkeypatch.delattr("talk.deck.answers._position")
+    assert search.listed_answers(DECK) == listed
