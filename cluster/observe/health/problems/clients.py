@@ -178,7 +178,7 @@ def _decide_effect(assessment: Assessment, evidence: _Evidence) -> ClientEffect:
                 blocked.append(name)
             elif predicted != "failing" and failures and name in failures.nodes:
                 outcomes[name] = "failing"
-            elif is_certain and len(side.writable) == total and not (limit and limit.unwritable):
+            elif is_certain and len(side.writable) == total and limit is None:
                 writing.append(name)
     if evidence.failed_writes:
         writing = [name for name in writing if not has_failing_writes(view, assessment.now, name)]
@@ -194,7 +194,7 @@ def _decide_effect(assessment: Assessment, evidence: _Evidence) -> ClientEffect:
         do_writes_succeed = len(writing) == len(outcomes)
         effect = (
             _partial_outage(assessment, scope, do_writes_succeed=do_writes_succeed)
-            or _outage_of_limited_nodes(assessment, scope, do_writes_succeed=do_writes_succeed)
+            or _outage_of_limited_nodes(assessment)
             or _effect_without_outage(assessment, failures, scope)
         )
     is_outage = effect.kind in ("writes-fail", "none-served")
@@ -323,9 +323,7 @@ def _partial_outage(
     return ClientEffect("reads-fail", text, shortest="Some reads fail" if scope else shortest)
 
 
-def _outage_of_limited_nodes(
-    assessment: Assessment, scope: str, *, do_writes_succeed: bool
-) -> ClientEffect | None:
+def _outage_of_limited_nodes(assessment: Assessment) -> ClientEffect | None:
     """Describe the requests that fail only through some nodes of a side, if there are any."""
     limits = assessment.limits
     if not limits:
@@ -334,10 +332,8 @@ def _outage_of_limited_nodes(
     if any(limit.unwritable for limit in limits.values()):
         return ClientEffect("some-fail", f"Some requests {where} fail", shortest=_SOME_WRITES_FAIL)
     short = f"Some reads {where} fail"
-    if not do_writes_succeed:
-        text = f"Writes can fail, and some reads {where} fail"
-        return ClientEffect("reads-fail", text, shortest=_WRITES_CAN_FAIL)
-    text = _writes_succeed_but(assessment, f"some reads {where} fail", scope)
+    # A write tries the unreachable owners first, and its time can end before it finds a fallback node.
+    text = f"{short}, and writes can time out"
     return ClientEffect("reads-fail", text, short, shortest="Some reads fail")
 
 
