@@ -35,7 +35,7 @@ from cluster.observe.state.requirements import health_evidence
 from cluster.observe.state.system import is_locally_managed, traits_of
 from cluster.observe.view.model import ClusterView
 from cluster.observe.view.status_line import Tone
-from cluster.util.memo import IdentityCache
+from cluster.util.memo import IdentityCache, cached
 from cluster.values.members import NodeId
 from cluster.values.observer.evidence import Evidence
 from cluster.values.observer.findings import BOOTING, OUT_OF_REACH, Finding, Severity
@@ -196,10 +196,12 @@ def run_health_checks(
     )
     entries += map(entry_of, concluded)
     entries.sort(key=_reading_position)
-    if not _needs_client_effect(_current_entries(entries), effect):
-        entries = [entry for entry in entries if entry.finding.code != "client-effect"]
-
     current = _current_entries(entries)
+    if not _needs_client_effect(current, effect):
+        remaining = [entry for entry in entries if entry.finding.code != "client-effect"]
+        if len(remaining) < len(entries):
+            entries, current = remaining, _current_entries(remaining)
+
     alarms = [entry for entry in entries if entry.finding.alarm]
     notices = [entry for entry in current if not entry.finding.alarm]
     current = _with_lasting_cause(assessment, current)
@@ -360,7 +362,9 @@ def _needs_client_effect(current: Sequence[Entry], effect: ClientEffect) -> bool
     return effect.fails or any(entry.rule.part == "cause" for entry in current)
 
 
-def _collect_entries(assessment: Assessment) -> list[Entry]:
+@cached()
+def _collect_entries(assessment: Assessment) -> Sequence[Entry]:
+    """Run every check. The reports that omit different rules share the results."""
     entries: list[Entry] = []
     for finding in assessment.view.adapter_findings:
         if finding.code == "route-needed" and _are_unread_nodes_unstable(assessment):

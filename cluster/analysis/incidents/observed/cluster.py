@@ -14,6 +14,7 @@ from cluster.analysis.incidents.observed.node import MissedProbe, ObservedNode, 
 from cluster.analysis.incidents.observed.status_index import PeerStatusIndex
 from cluster.config import ArchitectureName, TimeUs
 from cluster.facts.node import FaultHealed
+from cluster.util.memo import cached
 from cluster.values.faults import CUTTING, FaultKind
 from cluster.values.members import MemberState, NodeId
 
@@ -24,7 +25,14 @@ _ContextT = TypeVar("_ContextT")
 _SummaryT = TypeVar("_SummaryT")
 
 
+_OF_EVERY_LINK: Final[tuple[FaultKind, ...]] = ("loss", "delay")
+"""The kinds of fault that can affect all links at once."""
 _UNKNOWN: Final = ObservedNode()
+
+
+@cached()
+def _cuts_among(faults: tuple[ActiveFault, ...]) -> tuple[ActiveFault, ...]:
+    return tuple(fault for fault in faults if fault.kind in CUTTING)
 
 
 class ObservedCluster(Struct, frozen=True, dict=True):
@@ -68,15 +76,15 @@ class ObservedCluster(Struct, frozen=True, dict=True):
     def all_faults(self) -> tuple[ActiveFault, ...]:
         return *self.faults, *self.host_faults
 
-    @cached_property
+    @property
     def cuts(self) -> tuple[ActiveFault, ...]:
         """The active faults that drop all packets of some links, oldest first."""
-        return tuple(fault for fault in self.faults if fault.kind in CUTTING)
+        return _cuts_among(self.faults)
 
     @cached_property
     def injected_network_fault(self) -> FaultKind | None:
         """The kind of injected fault that affects the links of every live node, if there is one."""
-        for kind in ("loss", "delay"):
+        for kind in _OF_EVERY_LINK:
             faults = [fault for fault in self.faults if fault.kind == kind and not fault.peers]
             affected = {fault.subject for fault in faults}
             if len(affected) > 1 and affected >= self._members_running_at(faults[-1]):
@@ -199,7 +207,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         related = [
             f for f in self.faults
             if (subject == f.subject or subject in f.peers or f.kind == "partition")
-            and f.kind != self.injected_network_fault
+            and (f.kind not in _OF_EVERY_LINK or f.kind != self.injected_network_fault)
         ]  # fmt: skip
         own_faults = [f for f in related if f.subject == subject and f.kind != "cut"]
         partition_faults = [f for f in related if f.kind == "partition"]
