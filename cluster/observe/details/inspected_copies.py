@@ -60,7 +60,7 @@ def explain_version_vector(copies: KeyCopies, *, counts_one_key: bool) -> str:
     vector = format_context(context, stored_contexts(copies))
     if not counts_one_key:
         return (
-            f"The version {vector} names the master that made this write, and the write's number."
+            f"The version {vector} names the master that last numbered this write, and that number."
         )
     if further := explain_further_counters(stored_contexts(copies)):
         example = next(iter(further.values()))
