@@ -430,7 +430,7 @@ async def test_the_stage_of_the_hints_has_the_nodes_of_the_write() -> None:
 
 async def test_metrics_counts_the_requests_of_the_visitor() -> None:
     async with visiting(f"{QUIET}&do=6+get+n2+cart&do=7+get+n2+cart&at=10&tab=metrics") as visit:
-        assert visit.shows("reads and writes per second", SIZES[0])
+        assert visit.shows("each of your writes reads first", SIZES[0])
         assert not visit.shows("No client requests", SIZES[0])
 
 
