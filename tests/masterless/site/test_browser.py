@@ -546,7 +546,8 @@ async def test_all_challenges_are_solved_by_touch(host: Host, pause_s: float) ->
 
 async def test_a_phone_shows_all_answers_below_a_panel_and_legible_slides(host: Host) -> None:
     page = await host.browser.open(f"{host.url}#lesson=5", size=PHONE, phone=True)
-    while "step 2 of" not in await wait_for(page, f"{LIVE} && {TEXT}"):
+    is_ready = f"{LIVE} && ({enabled_button('next')} || {enabled_button('answer 1')})"
+    while "step 2 of" not in await wait_for(page, f"{is_ready} && {TEXT}"):
         await tap_and_read(page, "next")
     await page.until(f"['#text p', '[data-button=\"answer 2\"]'].every({IS_UNCOVERED})", 20)
     await page.send("Page.navigate", url=f"{host.url}manual/handout.html")
