@@ -13,10 +13,10 @@ from typing import Final
 from cluster.observe.state.data.placement import PartitionLocation, locate_key
 from cluster.observe.view.screen_names import ScreenName
 from cluster.util.glyphs import SETS
-from cluster.util.memo import IdentityCache
+from cluster.util.memo import IdentityCache, cached
 from cluster.values.key_names import escape_key
 from cluster.values.snapshot import RingTable
-from tui.draw.frame import Frame, StyledText
+from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.panel import INVERTED, Box, first_fitting, paste_with_click_targets
 from tui.draw.wrapping import wrap
 from tui.explain.ring_state import highlighted_key_location, ring_state, shorten
@@ -87,10 +87,13 @@ def paint_band_panel(
         return
     followed = _followed_places(scene, location)
     has_slices = state.has_slices and labels_segments
-    if has_slices and _try_paint_slices(
-        frame, scene, box, tab, followed, has_numbers=numbers_slices, earlier_ring=earlier_ring
-    ):
-        return
+    if has_slices:
+        panel = _slices_panel(
+            scene, box, tab, followed, has_numbers=numbers_slices, earlier_ring=earlier_ring
+        )
+        if panel is not None:
+            paste_with_click_targets(frame, panel, box.x, box.y)
+            return
     summary = with_even_thickness(scene, summarise_cluster(scene, earlier_ring))
     inner, hashed = box.inset(1, 1), hashed_location(scene)
     legend_rows = _LEGEND_ROWS if inner.height >= _LEGEND_HEIGHT_MIN else 0
@@ -136,14 +139,10 @@ def _followed_places(
 
 def draw_slices_panel(scene: Scene, box: Box, location: PartitionLocation | None) -> Frame | None:
     """Return the panel with slices, or None if their names don't fit."""
-    panel, followed = Frame(box.width, box.height), _followed_places(scene, location)
-    area = Box(0, 0, box.width, box.height)
-    fits = _try_paint_slices(panel, scene, area, "ring", followed, has_numbers=False)
-    return panel if fits else None
+    return _slices_panel(scene, box, "ring", _followed_places(scene, location), has_numbers=False)
 
 
-def _try_paint_slices(
-    frame: Frame,
+def _slices_panel(
     scene: Scene,
     box: Box,
     tab: ScreenName | None,
@@ -151,11 +150,11 @@ def _try_paint_slices(
     *,
     has_numbers: bool,
     earlier_ring: RingTable | None = None,
-) -> bool:
-    """Draw the panel with slices. Return False, and draw nothing, if their names don't fit."""
+) -> Frame | None:
+    box = Box(0, 0, box.width, box.height)
     table, inner = ring_state(scene).table, box.inset(1, 1)
     if table is None or inner.width < _BAND_MIN.width or inner.height < _LEGEND_HEIGHT_MIN:
-        return False
+        return None
     summary = with_even_thickness(
         scene, summarise_cluster(scene, earlier_ring, highlights_band=False)
     )
@@ -176,23 +175,46 @@ def _try_paint_slices(
         labels_keys=hashed is None,
     )
     if picture is None:
-        return False
+        return None
     if hashed is not None:
         picture = picture.copy()
         paint_hash_marks(picture, slice_geometry(*size), hashed, table.partitions)
-    spare_rows = max(0, inner.height - picture.height - _LEGEND_ROWS - 1) // 2
-    paste_with_click_targets(frame, picture, inner.x, inner.y + spare_rows)
-    legend = inner.split_top(spare_rows + picture.height)[1]
-    legend = legend.split_top(legend.height > _LEGEND_ROWS + 1)[1]
+    legend = _divide_slices_panel(box, picture)[1]
     if hashed is None:
         lines = slices_legend(scene, summary, ring, legend.width - 1, legend.height)
     else:
         lines = [_hash_legend_line(hashed, table, box, legend)]
-    paint_legend_lines(frame, legend, lines)
     # In a split, the slices show the ring of every side.
     in_border = ring_disagreement_legend(scene) if ring.side_count == 1 else []
-    paint_border(frame, box, summary, in_border + lines[legend.height :], tab)
-    return True
+    return _frame_slices(
+        picture, summary, box, tab, tuple(map(tuple, lines)), tuple(map(tuple, in_border))
+    )
+
+
+def _divide_slices_panel(box: Box, picture: Frame) -> tuple[int, Box]:
+    """Return the first row of the picture, and the area of the legend."""
+    inner = box.inset(1, 1)
+    spare_rows = max(0, inner.height - picture.height - _LEGEND_ROWS - 1) // 2
+    legend = inner.split_top(spare_rows + picture.height)[1]
+    return inner.y + spare_rows, legend.split_top(legend.height > _LEGEND_ROWS + 1)[1]
+
+
+@cached(by_identity=2)
+def _frame_slices(
+    picture: Frame,
+    summary: ClusterSummary,
+    box: Box,
+    tab: ScreenName | None,
+    legend_lines: tuple[tuple[StyledSpan, ...], ...],
+    in_border: tuple[tuple[StyledSpan, ...], ...],
+) -> Frame:
+    """Return the picture of the slices with its legend and its border."""
+    panel, lines = Frame(box.width, box.height), list(map(list, legend_lines))
+    top, legend = _divide_slices_panel(box, picture)
+    paste_with_click_targets(panel, picture, legend.x, top)
+    paint_legend_lines(panel, legend, lines)
+    paint_border(panel, box, summary, [*map(list, in_border), *lines[legend.height :]], tab)
+    return panel
 
 
 def slices_legend(
