@@ -426,6 +426,8 @@ def _assess_side(
         each.unwritable for each in limits.values()
     )
     is_limit_shared |= architecture_of(view) == "primary" and master in limits
+    # A `majority` master steps down at its next failed disk write, and requests fail until an election.
+    awaits_election = architecture_of(view) == "majority" and master not in (None, *storing)
 
     is_emptied = all(view.nodes[name].emptied for name in nodes)
     is_new = is_emptied and all(view.nodes[name].beliefs.keys() <= set(nodes) for name in nodes)
@@ -443,7 +445,9 @@ def _assess_side(
         writable=access.writable,
         depends_on_unread=depends_on_unread,
         has_fallback=service == "writes" and _has_fallback(view, ring, nodes),
-        is_impaired=is_limit_shared or can_requests_time_out(view, now, nodes, ring),
+        is_impaired=is_limit_shared
+        or awaits_election
+        or can_requests_time_out(view, now, nodes, ring),
         limits=limits,
         is_emptied=is_emptied,
         is_new_cluster=is_new and service == "writes",

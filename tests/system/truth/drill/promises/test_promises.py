@@ -20,7 +20,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    "seed", [10, 17, 11, 2, 31, 43, 48, 64, 75, 1062, 1076, 2078, 2133, 7, 1, 3, 4]
+    "seed", [10, 17, 11, 2, 31, 43, 48, 64, 75, 1062, 1076, 2078, 2133, 2374, 7, 1, 3, 4]
 )
 def test_status_says_what_clients_experience(seed) -> None:
     assert not [(each.story, each.errors) for each in play_seed(seed) if each.errors]
