@@ -101,7 +101,7 @@ def test_full_disks_are_no_outage_while_they_save_writes(architecture) -> None:
 
     def report_with_full_disks():
         view = cluster.view_from(Vantage("all"))
-        full = {"refused_at": cluster.now, "refusal": "the disk is full", "disk_full": True}
+        full = {"disk_error_at": cluster.now, "refusal": "the disk is full", "disk_full": True}
         nodes = {name: replace(node, **full) for name, node in view.nodes.items()}
         return assess_health(replace(view, nodes=nodes), cluster.now)
 
