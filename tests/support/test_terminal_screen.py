@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 
 from tests.support.terminal_screen import ENTER_SCREEN, Screen
@@ -19,7 +21,9 @@ def test_text_is_whole_after_a_partial_repaint_that_arrives_byte_by_byte() -> No
 
 @pytest.mark.real
 def test_terminal_sees_a_repainted_text_even_if_the_next_frame_erases_it() -> None:
-    with open_terminal("printf", "%s", f"{REPAINT}\x1b[2;7Hending ") as terminal:
+    output = f"{REPAINT}\x1b[2;7Hending ".encode()
+    program = f"import os; os.write(1, {output!r})"
+    with open_terminal(sys.executable, "-c", program) as terminal:
         terminal.see("is showing the talk")
         terminal.see("is ending")
         assert not terminal.has_shown("is showing the talk")
