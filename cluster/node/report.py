@@ -292,7 +292,7 @@ class NodeStatusReporter(Struct):
     def emit_metrics(self) -> None:
         """Emit the metrics report for the current interval, and start the next interval."""
         out, sources, measured = self.out, self.sources, self.measured
-        out.set_timer(("metrics",), out.now + self.config.observe.metrics_period_us)
+        out.set_timer(("pulse",), out.now + self.config.observe.metrics_period_us)
         round_trips = sources.members.take_round_trips_us()
         self.operations.add_delays(measured.lag_us, measured.commit_us, round_trips.values())
         report = MetricsReported(

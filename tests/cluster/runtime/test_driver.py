@@ -174,7 +174,7 @@ async def test_cancelled_timers_do_not_accumulate(tmp_path: Path) -> None:
 
 async def test_the_process_is_measured_just_before_each_pulse(tmp_path: Path) -> None:
     def script(event: Input, now: int) -> list[Effect]:
-        return [SetTimer(("metrics",), now + 1_000)] if isinstance(event, Persisted) else []
+        return [SetTimer(("pulse",), now + 1_000)] if isinstance(event, Persisted) else []
 
     async with running_driver(tmp_path, script) as driver:
         driver.handle_inputs(Persisted(0))

@@ -28,6 +28,10 @@ from tests.system.search.world import SearchWorld
 
 LABELS_PER_UNIT = 1_000
 DURATION_UNITS_MAX = 6
+_HASHED_NAMES = {"MetricsReported": "PulseReported", "NameRegistered": "NameClaimed"}
+"""The names that a step's kind uses for some facts. Every decision hashes that kind, so a renamed fact
+needs an entry, or each seed gets another history.
+"""
 
 
 class Plan(NamedTuple):
@@ -63,7 +67,8 @@ def step_kind(step: Step) -> str:
         elif type(effect) is Reply:
             results.add(type(effect.response).__name__)
         elif type(effect) is Emit:
-            results.add(type(effect.fact.payload).__name__)
+            fact_name = type(effect.fact.payload).__name__
+            results.add(_HASHED_NAMES.get(fact_name, fact_name))
     if not results:
         return ""
     cause = step.cause.request if type(step.cause) is RequestReceived else step.cause

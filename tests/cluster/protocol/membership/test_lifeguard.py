@@ -131,7 +131,7 @@ def test_event_loop_lag_raises_the_score_up_to_its_maximum() -> None:
     reported = [change for effects in late for change in health(effects)]
     assert [c.new for c in reported] == [1, 2, 3]
     assert {c.why for c in reported} == {"late"}
-    metrics_report = next(f for f in facts(one.fire("metrics")) if isinstance(f, MetricsReported))
+    metrics_report = next(f for f in facts(one.fire("pulse")) if isinstance(f, MetricsReported))
     assert metrics_report.health == SWIM.health_max == 3
 
 

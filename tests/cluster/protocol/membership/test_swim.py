@@ -357,7 +357,7 @@ def test_pulse_reports_each_probe_round_trip_once() -> None:
     one.now += 3_000
     one.hear(packet(target, Ack(1, NodeId(target))))
     metrics_reports = [
-        next(f for f in facts(one.fire("metrics")) if isinstance(f, MetricsReported))
+        next(f for f in facts(one.fire("pulse")) if isinstance(f, MetricsReported))
         for _ in range(2)
     ]
     assert [metrics_report.round_trips for metrics_report in metrics_reports] == [
@@ -373,5 +373,5 @@ def test_indirect_ack_is_not_reported_as_a_round_trip() -> None:
     one.now += DEMO.membership.probe_timeout_us
     one.fire("ping", "1")
     one.hear(packet(helper, Ack(1, NodeId(target))))
-    (metrics_report,) = [f for f in facts(one.fire("metrics")) if isinstance(f, MetricsReported)]
+    (metrics_report,) = [f for f in facts(one.fire("pulse")) if isinstance(f, MetricsReported)]
     assert metrics_report.round_trips == {}

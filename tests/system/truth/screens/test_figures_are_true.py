@@ -83,7 +83,7 @@ def uneven_reports(monkeypatch: pytest.MonkeyPatch) -> None:
 
     def report_node(reporter: NodeStatusReporter) -> None:
         emit_metrics(reporter)
-        reporter.out.set_timer(("metrics",), reporter.out.now + next(intervals))
+        reporter.out.set_timer(("pulse",), reporter.out.now + next(intervals))
 
     def report_workload(players, interval_us: int = quiz.COUNT_US) -> None:
         players._world.emit(players.totals.take_totals(players.now, interval_us))
