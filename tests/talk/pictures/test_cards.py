@@ -31,7 +31,7 @@ CLOCK, HOT, COORDINATOR = "What if a clock", "What if one key", "What if the coo
         (COUNTER, 1, r"score 5.*█.*score 2"),
         (COUNTER, 2, r"(5 \+ 2.*){3}"),
         (CLOCK, 2, r"clock \+1h.*discarded C"),
-        (HOT, 1, r"(replica.*){5}"),
+        (HOT, 1, r"((ops|records)/s.*){5}"),
         (COORDINATOR, 1, r"unknown.*n1 stopped"),
         (COORDINATOR, 2, r"no “saved”, and your C is on"),
     ],
