@@ -219,9 +219,9 @@ def network_advice(case: Case) -> Iterator[AdviceStep]:
         has_master = assessment.architecture != "masterless"
         yield from _forget_conflict_advice(conflict, has_master=has_master)
         return
-    separated, symptom = _separated_nodes(case), "The network is split"
+    separated, symptom = _separated_nodes(case), ""  # The verdict already reports a split.
     if cut_off := cut_off_nodes(case):
-        separated, symptom = cut_off, member_state_text("cut-off", cut_off)
+        separated, symptom = cut_off, f"{member_state_text('cut-off', cut_off)}. "
     if separated:
         step = _split_advice(view, now, separated, symptom)
         yield step._replace(action="check-network", nodes=separated)
@@ -287,23 +287,26 @@ def _forget_conflict_advice(conflict: ForgetConflict, *, has_master: bool) -> It
 def _split_advice(
     view: ClusterView, now: int, cut_off: Sequence[NodeId], symptom: str
 ) -> AdviceStep:
-    """Return the likely causes of a split that no check explains, each with a way to check it."""
+    """Return the likely causes of a split that no check explains, each with a way to check it.
+
+    `symptom` is a sentence with a trailing space, or an empty string.
+    """
     if command := heal_command(view, now):
         return AdviceStep(
-            f"{symptom}. Injected faults are the likely cause. To end them, run {command}.",
+            f"{symptom}Injected faults are the likely cause. To end them, run {command}.",
             (f"To end the injected faults, run {command}.", f"Run {command}."),
         )
     steady = [name for name in cut_off if not reports_stalls(view.nodes[name])]
     if not steady:
         longest = duration(max(view.nodes[name].recent.longest_lag_us for name in cut_off))
         step = f"{joined(cut_off)} stalled for up to {longest}: check for {STALL_CAUSES}."
-        return AdviceStep(f"{symptom}. {step}", (step,))
+        return AdviceStep(f"{symptom}{step}", (step,))
     addresses = ", ".join(view.nodes[name].gossip for name in steady)
     test = f"TCP and UDP to {addresses} from another node"
     firewall = f"a firewall on {gossip_ports_text(view, steady)}"
     return AdviceStep.of_parts(
         [
-            f"{symptom}. A likely cause is {firewall} or a broken route, so test {test}.",
+            f"{symptom}A likely cause is {firewall} or a broken route, so test {test}.",
             "To rule out a wrong gossip address, compare it with the node's real address.",
             "To rule out a different secret, compare the files of --secret-file.",
         ],
