@@ -70,6 +70,8 @@ class Judge:
 
     def __init__(self, wiretap: Wiretap, since: int, until: int) -> None:
         self.wiretap, self.since, self.until = wiretap, since, until
+        self.handoff_end = until
+        """The end of the pictured handoff. Later hints belong to another failure."""
         self.hosts = list(wiretap.world.hosts)
         self.ending = "arrived"
         """How the arrow that is being judged ends."""
@@ -342,9 +344,8 @@ class Judge:
         if {name for pair in pairs for name in pair} != {*meaning.nodes, *meaning.targets}:
             return False
         acks = [(pair, *each) for pair in pairs for each in self._acknowledged_hints(*pair)]
-        reported = {
-            (pair, write.key) for pair, at, write in acks if at < self.until - 2 * REPORT_US
-        }
+        reported_until = min(self.handoff_end, self.until - 2 * REPORT_US)
+        reported = {(pair, write.key) for pair, at, write in acks if at < reported_until}
         if meaning.code and not self._are_mostly_other_keys([write.key for *_, write in acks]):
             return False
         is_one_receiver = len(meaning.targets) == 1  # Otherwise, hints within a side are included.

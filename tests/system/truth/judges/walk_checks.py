@@ -85,13 +85,15 @@ class DashboardRun(WiretappedRun):
         self.dashboard.action_do("replay")
         while walk := self.scene.walk:
             stop = stops[walk.stage] = drawn_stop(self.scene)
-            faults = [*self.mark_faults(stop, walk.incident.began), *card_faults(stop)]
+            handoff = walk.latest_incident.stage("returned").ended
+            faults = [*self.mark_faults(stop, walk.incident.began, handoff), *card_faults(stop)]
             assert not faults, (walk.stage, faults)
             self.dashboard.action_do("freeze")
         return stops
 
-    def mark_faults(self, stop: Stop, since: int = START) -> Iterator[str]:
+    def mark_faults(self, stop: Stop, since: int = START, handoff_end: int = 0) -> Iterator[str]:
         judge = Judge(self.wiretap, since - SECOND, self.now)
+        judge.handoff_end = handoff_end or self.now
         check = PictureCheck(self.schedule, self)
         return check.mark_faults(list(marks_of(stop.rows)), judge, list(self.world.hosts))
 
